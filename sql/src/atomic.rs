@@ -100,8 +100,9 @@ impl Session {
     ) -> Result<(Changed, Option<Error>), Error> {
         let open = self.context.use_open()?;
         self.catch_up_savepoints(&open);
-        if let Some(rows) = self.write_directly(open.transaction(), values) {
-            return Ok((Changed { rows, ..Changed::default() }, None));
+        if let Some((rows, returned)) = self.write_directly(open.transaction(), values) {
+            let returned = Vec::from_iter(returned);
+            return Ok((Changed { rows, returned, ..Changed::default() }, None));
         }
         self.note_read();
         self.join_sqlite()?;
@@ -157,7 +158,10 @@ impl Session {
                 .unwrap_or(false)
         {
             let change = current_change(&mut self.cache);
+            // A time limit must not cost a committed statement its numbers.
+            let check = self.context.interrupt.set_check(None);
             let _ = change.evaluate_returning(&self.context, values, changed);
+            self.context.interrupt.set_check(check);
         }
     }
 

@@ -15,7 +15,7 @@ use crate::convert::{from_text, integer, integer_range};
 use crate::plan::Operator;
 use crate::sqlite::Argument;
 use crate::tables::Table;
-use crate::{Error, SqlValue, calendar, casefold};
+use crate::{Error, SqlValue, calendar, casefold, to_sql};
 
 /// The values of a column that may equal an argument.
 pub(crate) enum Equal {
@@ -88,6 +88,13 @@ pub(crate) fn listed(
     Ok(are_known.then_some(keys))
 }
 
+/// True if [`Span::limit`] passes no value too many, whatever the argument is. SQLite then need
+/// not turn each date into text to compare it.
+pub(crate) fn is_exact_limit(ty: &Type, operator: Operator) -> bool {
+    matches!(ty, Type::Date | Type::DateTime)
+        && matches!(operator, Operator::Above { .. } | Operator::Below { .. })
+}
+
 pub(crate) fn is_exact_as_real(number: i64) -> bool {
     number.unsigned_abs() < 1 << f64::MANTISSA_DIGITS
 }
@@ -111,21 +118,26 @@ impl Span {
         (operator, argument): (Operator, Argument<'_>),
         has_numeric_text: bool,
     ) -> bool {
+        if is_exact_limit(ty, operator) {
+            if let SqlValue::Text(text) = argument.value()
+                && let Some(key) = from_text(dictionary, ty, &text)
+            {
+                self.set(operator, key);
+                return true;
+            }
+            // To SQLite a date is text, which comes after all numbers and before all blobs.
+            let is_lower = matches!(operator, Operator::Above { .. });
+            return match argument.with_numeric_affinity() {
+                SqlValue::Null => false,
+                SqlValue::Integer(_) | SqlValue::Real(_) => is_lower,
+                SqlValue::Text(text) => self.limit_by_text(dictionary, ty, operator, &text),
+                SqlValue::Blob(_) => !is_lower,
+            };
+        }
         let value = compared(ty, argument);
         match (operator, &value) {
             (Operator::NotNull, _) => self.low = Bound::Excluded(Value::Null),
             (_, SqlValue::Null) => return false,
-            // Such as a month, or a time of day for a date.
-            (Operator::Above { .. } | Operator::Below { .. }, SqlValue::Text(text))
-                if matches!(ty, Type::Date | Type::DateTime)
-                    && from_text(dictionary, ty, text).is_none() =>
-            {
-                let (low_ns, high_ns) = calendar::around(text);
-                match operator {
-                    Operator::Above { .. } => self.low = instant(ty, low_ns),
-                    _ => self.high = instant(ty, high_ns),
-                }
-            }
             // The text of a great `uint8` is a number to SQLite, and less than any text.
             (Operator::Above { .. }, _)
                 if has_numeric_text
@@ -168,6 +180,56 @@ impl Span {
         }
         if is_rounded(&self.high) {
             self.high = Bound::Unbounded;
+        }
+        true
+    }
+
+    /// Applies `<`, `<=`, `>` or `>=` with a value that the column can hold.
+    #[inline]
+    pub(crate) fn set(&mut self, operator: Operator, key: Value) {
+        match operator {
+            Operator::Above { is_strict: true } => self.low = Bound::Excluded(key),
+            Operator::Above { is_strict: false } => self.low = Bound::Included(key),
+            Operator::Below { is_strict: true } => self.high = Bound::Excluded(key),
+            _ => self.high = Bound::Included(key),
+        }
+    }
+
+    /// Limits a date or datetime exactly by any text, such as a month. False if no value can pass.
+    pub(crate) fn limit_by_text(
+        &mut self,
+        dictionary: &Dictionary,
+        ty: &Type,
+        operator: Operator,
+        text: &str,
+    ) -> bool {
+        let is_date = *ty == Type::Date;
+        let (unit_ns, end) = if is_date { (DAY_NS.into(), 1 << 31) } else { (1, 1 << 63) };
+        let value =
+            |at: i128| if is_date { Value::Date(at as i32) } else { Value::DateTime(at as i64) };
+        let is_equal_behind = matches!(
+            operator,
+            Operator::Above { is_strict: false } | Operator::Below { is_strict: true }
+        );
+        let is_behind = |at| {
+            let value = value(at);
+            let SqlValue::Text(own) = to_sql(dictionary, ty, &value) else { return false };
+            let order = calendar::compare_instant_bytes(own.as_bytes(), text.as_bytes());
+            order.is_gt() || order.is_eq() && is_equal_behind
+        };
+        // The collation keeps the order of time, so halving finds the first value behind the text.
+        let (low_ns, high_ns) = calendar::around(text);
+        let mut first = low_ns.map_or(-end, |it| it.div_euclid(unit_ns).clamp(-end, end));
+        let mut last = high_ns.map_or(end, |it| (it.div_euclid(unit_ns) + 1).clamp(-end, end));
+        while first < last {
+            let middle = first + (last - first) / 2;
+            if is_behind(middle) { last = middle } else { first = middle + 1 }
+        }
+        match operator {
+            Operator::Above { .. } if first == end => return false,
+            Operator::Above { .. } => self.low = Bound::Included(value(first)),
+            _ if first == end => {}
+            _ => self.high = Bound::Excluded(value(first)),
         }
         true
     }
@@ -228,16 +290,6 @@ fn bound(
         Some((key, _)) => Bound::Included(key),
         None => Bound::Unbounded,
     }
-}
-
-/// The bound of a date or datetime at an instant, or at the nearest one that it can hold.
-fn instant(ty: &Type, time_ns: Option<i128>) -> Bound<Value> {
-    let Some(time_ns) = time_ns else { return Bound::Unbounded };
-    let days = time_ns.div_euclid(DAY_NS.into());
-    Bound::Included(match ty {
-        Type::Date => Value::Date(days.clamp(i32::MIN.into(), i32::MAX.into()) as i32),
-        _ => Value::DateTime(time_ns.clamp(i64::MIN.into(), i64::MAX.into()) as i64),
-    })
 }
 
 fn real(ty: &Type, value: &SqlValue<'_>) -> Option<Value> {

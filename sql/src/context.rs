@@ -103,6 +103,8 @@ pub(crate) struct Context {
     pub(crate) written: RefCell<Rc<Vec<Written>>>,
     /// How many rows the cursors have read by scans and by indexes of values.
     pub(crate) rows_read: Rc<Cell<u64>>,
+    /// A cursor's warning, which the session gives after the statement.
+    pub(crate) warning: Rc<Cell<Option<String>>>,
     /// In the running statement, the right side of an `IN` may have a collation.
     pub(crate) has_collate: Cell<bool>,
     /// A temporary view or table of the session has said `COLLATE`, and any statement may use that.

@@ -98,6 +98,7 @@ impl Session {
         let deferred = with_standard_floats(|| self.defer(sql, params, is_fresh, may_submit));
         self.rollback_engine();
         self.context.rowids.last.set(last_row_before);
+        self.pass_on_warning();
         match deferred {
             // Only `query` falls back to snapshot isolation.
             Err(error) if has_read_too_much(&error) => Ok(Deferred::Declined),

@@ -1,11 +1,12 @@
-//! Simple statements, run without SQLite's machine: an INSERT of plain values, a SELECT, UPDATE or
-//! DELETE by a whole unique key, and a SELECT, UPDATE or DELETE of all rows.
+//! Simple statements, run without SQLite's machine: an INSERT of plain values, a query on one
+//! table, and an UPDATE or DELETE of all rows or by a unique key, which a query may give.
 //!
 //! SQLite has compiled each of them too. A run gives up at anything unusual, such as a key of
 //! another type or any error, and leaves no write behind. SQLite then runs the statement, so all
 //! rules for conversions and all messages stay in one place.
 
 mod all_rows;
+mod query;
 mod recognise;
 mod whole_table;
 
@@ -15,12 +16,15 @@ use quorate::schema::Type;
 use quorate::{Handle, Record, Transaction, Value};
 
 use crate::change::OwnedRow;
+use crate::context::Context;
 use crate::convert::{integer, read};
 use crate::rowid::LastRow;
 use crate::shape::OnViolation;
 use crate::tables::Table;
 use crate::write::{Target, Writing};
 use crate::{Error, Session, SqlValue, numeric};
+pub(crate) use query::Running;
+use query::{Query, Run};
 
 /// The engine's sums saturate in silence. Within these bounds that would take 2^30 additions
 /// between a snapshot and its commit.
@@ -34,11 +38,13 @@ const ROW_BYTES_MAX: u64 = 1 << 20;
 pub(crate) struct Direct {
     table: Rc<Table>,
     work: Work,
+    /// The columns of `RETURNING`.
+    returning: Vec<usize>,
 }
 
 enum Work {
     Select(Key, Vec<usize>),
-    SelectAll(Vec<usize>),
+    Query(Rc<Query>),
     Update(Key, Vec<Set>),
     Delete(Key),
     /// None of its columns is in an index, so the order of the rows does not matter.
@@ -49,9 +55,14 @@ enum Work {
 }
 
 /// A unique index, and a term for each of its parts.
-struct Key(usize, Vec<Term>);
+struct Key {
+    index: usize,
+    terms: Vec<Term>,
+    /// Its first value is the only parameter of the terms.
+    query: Option<Rc<Query>>,
+}
 
-#[derive(Clone)]
+#[derive(Clone, PartialEq)]
 enum Term {
     Parameter(usize),
     Literal(SqlValue<'static>),
@@ -69,10 +80,13 @@ enum Wrote {
     Nothing,
     Inserted,
     Added(Handle),
-    Changed,
+    /// With the row of `RETURNING`.
+    Changed(Option<OwnedRow>),
 }
 
 impl Term {
+    const ONE: Term = Term::Literal(SqlValue::Integer(1));
+
     #[inline]
     fn of<'a>(&'a self, values: &'a [SqlValue<'a>]) -> &'a SqlValue<'a> {
         match self {
@@ -84,9 +98,13 @@ impl Term {
 
 impl Key {
     /// True if the values have the types of the key's columns, so that SQLite need not convert.
+    /// A query must be brief, and on the same table: another may have pending autoids.
     #[inline]
     fn fits(&self, table: &Table, values: &[SqlValue<'_>]) -> bool {
-        let Key(index, terms) = self;
+        let Key { index, terms, query } = self;
+        if let Some(query) = query {
+            return query.table.class == table.class && query.is_brief(values);
+        }
         terms.iter().zip(&table.indexes[*index].parts).all(|(term, part)| match term.of(values) {
             SqlValue::Integer(_) => !table.columns[part.0].is_text(),
             SqlValue::Text(_) => table.columns[part.0].is_text(),
@@ -98,13 +116,13 @@ impl Key {
 impl Direct {
     /// True if it writes the only row that it reads, so that all isolations are alike for it.
     pub(crate) fn is_update(&self) -> bool {
-        matches!(self.work, Work::Update(..))
+        matches!(self.work, Work::Update(Key { query: None, .. }, _)) && self.returning.is_empty()
     }
 
     /// The row of a key. The outer none gives up.
     fn find<'t>(
         &self,
-        Key(index, terms): &Key,
+        Key { index, terms, .. }: &Key,
         transaction: &'t Transaction<'_>,
         values: &[SqlValue<'_>],
     ) -> Option<Option<(Handle, Record<'t>)>> {
@@ -123,10 +141,25 @@ impl Direct {
         (!may_lack_autoid).then_some(found)
     }
 
+    /// As [`Direct::find`], also for a key that a query gives.
     #[inline]
-    fn column<'r>(&self, record: &'r Record<'_>, at: usize) -> SqlValue<'r> {
-        let column = &self.table.columns[at];
-        self.table.shown(at, read(record.view(), column.path[0], &column.ty))
+    fn choose<'t>(
+        &self,
+        key: &Key,
+        (context, transaction): (&Context, &'t Transaction<'t>),
+        values: &[SqlValue<'_>],
+    ) -> Option<Option<(Handle, Record<'t>)>> {
+        let Some(query) = &key.query else { return self.find(key, transaction, values) };
+        let mut run = Run::new(query, (context, transaction), values)?;
+        match run.step(context).ok()?.then(|| run.value(0)) {
+            None | Some(SqlValue::Null) => Some(None),
+            Some(value) => self.find(key, transaction, &[value]),
+        }
+    }
+
+    #[inline]
+    fn copy(&self, record: &Record<'_>, columns: &[usize]) -> OwnedRow {
+        columns.iter().map(|at| shown(&self.table, record, *at).into_owned()).collect()
     }
 
     /// The value that a column stores.
@@ -162,10 +195,15 @@ impl Direct {
         Some(row)
     }
 
-    fn write(&self, target: Target<'_>, values: &[SqlValue<'_>], may_add: bool) -> Option<Wrote> {
+    fn write(
+        &self,
+        (target, context): (Target<'_>, &Context),
+        values: &[SqlValue<'_>],
+        may_add: bool,
+    ) -> Option<Wrote> {
         let Target { table, transaction, rowids } = target;
         let key = match &self.work {
-            Work::Select(..) | Work::SelectAll(_) | Work::UpdateAll(_) | Work::DeleteAll => {
+            Work::Select(..) | Work::Query(_) | Work::UpdateAll(_) | Work::DeleteAll => {
                 return None;
             }
             Work::Update(key, _) | Work::Delete(key) => key,
@@ -181,14 +219,20 @@ impl Direct {
                 });
             }
         };
-        let Some((handle, record)) = self.find(key, transaction, values)? else {
+        let Some((handle, record)) = self.choose(key, (context, transaction), values)? else {
             return Some(Wrote::Nothing);
         };
+        let returns = !self.returning.is_empty();
+        if returns && record.view().image().len() as u64 > ROW_BYTES_MAX {
+            return None;
+        }
         rowids.touch(handle);
         let Work::Update(_, sets) = &self.work else {
-            return transaction.delete(handle).ok().map(|()| Wrote::Changed);
+            transaction.delete(handle).ok()?;
+            return Some(Wrote::Changed(returns.then(|| self.copy(&record, &self.returning))));
         };
-        if may_add && sets.iter().all(|set| self.addend(set, &record, values).is_some()) {
+        let is_blind = may_add && self.is_update();
+        if is_blind && sets.iter().all(|set| self.addend(set, &record, values).is_some()) {
             let add = |set: &Set| {
                 let addend = self.addend(set, &record, values).ok_or(())?;
                 transaction.add(handle, &table.field(set.column).name, addend).map_err(drop)
@@ -201,7 +245,10 @@ impl Direct {
         }
         let mut changes = Vec::with_capacity(sets.len());
         self.put_changes(sets, &record, values, &mut changes)?;
-        transaction.update_fields(handle, &changes).ok().map(|()| Wrote::Changed)
+        transaction.update_fields(handle, &changes).ok()?;
+        // It fails only if the snapshot has ended, and then the write cannot commit either.
+        let written = if returns { transaction.record(handle).ok()? } else { None };
+        Some(Wrote::Changed(written.map(|record| self.copy(&record, &self.returning))))
     }
 
     /// Appends the new values of a row, with the names of their fields.
@@ -215,7 +262,7 @@ impl Direct {
     ) -> Option<()> {
         for Set { column, sign, term } in sets {
             let value = match sign {
-                Some(sign) => &sum(&self.column(record, *column), *sign, term.of(values))?,
+                Some(sign) => &sum(&shown(&self.table, record, *column), *sign, term.of(values))?,
                 None => term.of(values),
             };
             let value = self.stored(*column, value)?;
@@ -234,12 +281,12 @@ impl Direct {
         };
         let (addend, ty) = (number.checked_mul(sign.into())?, &self.table.columns[set.column].ty);
         let is_wide = *ty == Type::Signed(8) || *ty == Type::Unsigned(8) && addend > 0;
-        let mut parts = self.table.indexes.iter().flat_map(|index| &index.parts);
+        let mut parts = self.table.indexes.iter().flat_map(|index| &index.key);
         let is_far = |old| matches!(old, SqlValue::Integer(old) if old.unsigned_abs() <= SUM_MAX);
         // A program adds 0 only for the sake of the conflict.
         let is_safe = is_wide
             && (1..=ADDEND_MAX).contains(&addend.unsigned_abs())
-            && is_far(self.column(record, set.column))
+            && is_far(shown(&self.table, record, set.column))
             && parts.all(|part| part.0 != set.column);
         is_safe.then_some(addend)
     }
@@ -256,6 +303,16 @@ impl Direct {
         };
         let columns = (self.table.visible * size_of::<SqlValue<'_>>()) as u64;
         (given <= ROW_BYTES_MAX).then_some(crate::memory::WRITTEN_ROW_BYTES + columns + given)
+    }
+}
+
+/// The value of a visible column.
+#[inline]
+fn shown<'r>(table: &Table, record: &'r Record<'_>, at: usize) -> SqlValue<'r> {
+    let column = &table.columns[at];
+    match column.spot.as_ref().and_then(|spot| spot.number(record)) {
+        Some(number) if !column.is_numeric => number,
+        _ => table.shown(at, read(record.view(), column.path[0], &column.ty)),
     }
 }
 
@@ -279,15 +336,17 @@ impl Session {
     #[doc(hidden)]
     pub fn is_brief(&self, values: &[SqlValue<'_>]) -> bool {
         let prepared = self.cache.current();
-        let Some(Direct { table, work }) = &prepared.kept.direct else { return false };
+        let Some(Direct { table, work, .. }) = &prepared.kept.direct else { return false };
         let fits = |key: &Key| key.fits(table, values);
         let is_inside = self.explicit.is_some();
         let may_reserve = is_inside && table.class().autoid.is_some();
         values.len() == prepared.description.parameters.len()
             && !may_reserve
+            && prepared.assumptions.is_empty()
             && match work {
                 Work::Select(key, _) => fits(key),
-                Work::SelectAll(_) | Work::UpdateAll(_) | Work::DeleteAll => false,
+                Work::Query(query) => query.is_brief(values),
+                Work::UpdateAll(_) | Work::DeleteAll => false,
                 _ if !is_inside || self.may_lag => false,
                 Work::Update(key, _) | Work::Delete(key) => fits(key),
                 Work::Insert(..) => true,
@@ -298,13 +357,12 @@ impl Session {
     #[doc(hidden)]
     pub fn is_brief_until_commit(&self, values: &[SqlValue<'_>]) -> bool {
         let prepared = self.cache.current();
-        let Some(direct @ Direct { table, work }) = &prepared.kept.direct else { return false };
+        let Some(direct @ Direct { table, work, .. }) = &prepared.kept.direct else { return false };
         values.len() == prepared.description.parameters.len()
             && direct.bytes(values).is_some()
+            && prepared.assumptions.is_empty()
             && match work {
-                Work::Select(..) | Work::SelectAll(_) | Work::UpdateAll(_) | Work::DeleteAll => {
-                    false
-                }
+                Work::Select(..) | Work::Query(_) | Work::UpdateAll(_) | Work::DeleteAll => false,
                 Work::Update(key, _) | Work::Delete(key) => key.fits(table, values),
                 // A given autoid may have to be reserved, which is a commit of its own.
                 Work::Insert(terms, _) => table.class().autoid.is_none_or(|autoid| {
@@ -323,43 +381,58 @@ impl Session {
         let Some((_, record)) = direct.find(key, open.transaction(), values)? else {
             return Some(Vec::new());
         };
-        let row = columns.iter().map(|at| direct.column(&record, *at).into_owned());
-        (record.view().image().len() as u64 <= ROW_BYTES_MAX).then(|| vec![row.collect()])
+        (record.view().image().len() as u64 <= ROW_BYTES_MAX)
+            .then(|| vec![direct.copy(&record, columns)])
     }
 
-    /// How many rows the current write has changed, unless SQLite must run it.
+    /// A run of the current query, unless SQLite must run it.
+    #[inline]
+    pub(crate) fn start_directly(&self, values: &[SqlValue<'_>]) -> Option<Running> {
+        let Work::Query(query) = &self.cache.current().kept.direct.as_ref()?.work else {
+            return None;
+        };
+        Running::start(query, &self.context, values)
+    }
+
+    /// How many rows the current write has changed, and the row that it returns, unless SQLite
+    /// must run it.
     pub(crate) fn write_directly(
         &mut self,
         transaction: &Transaction<'_>,
         values: &[SqlValue<'_>],
-    ) -> Option<u64> {
+    ) -> Option<(u64, Option<OwnedRow>)> {
         let direct = self.cache.current().kept.direct.as_ref()?;
         let target = Target { table: &direct.table, transaction, rowids: &self.context.rowids };
         if let Work::UpdateAll(_) | Work::DeleteAll = direct.work {
             self.explicit.iter_mut().for_each(|explicit| explicit.has_read = true);
-            return direct.write_all((target, &self.context), values);
+            return Some((direct.write_all((target, &self.context), values)?, None));
         }
         let bytes = direct.bytes(values)?;
         let wrote = match &mut self.explicit {
-            None => direct.write(target, values, true)?,
+            None => direct.write((target, &self.context), values, true)?,
             Some(explicit) => {
                 let mut uncommitted = self.context.uncommitted.borrow_mut();
                 let before = (uncommitted.bytes(), transaction.writes());
                 let has_room = uncommitted.meter.add(bytes).ok();
-                let wrote =
-                    has_room.and_then(|()| direct.write(target, values, explicit.may_add()));
+                let wrote = has_room.and_then(|()| {
+                    direct.write((target, &self.context), values, explicit.may_add())
+                });
                 if transaction.writes() <= before.1 {
                     uncommitted.lower_to(before.0);
                 }
                 match wrote.as_ref()? {
                     Wrote::Inserted => {}
                     Wrote::Added(handle) => explicit.added.push(*handle),
-                    Wrote::Nothing | Wrote::Changed => explicit.has_read = true,
+                    Wrote::Nothing | Wrote::Changed(_) => explicit.has_read = true,
                 }
                 wrote?
             }
         };
-        Some(u64::from(!matches!(wrote, Wrote::Nothing)))
+        Some(match wrote {
+            Wrote::Nothing => (0, None),
+            Wrote::Changed(returned) => (1, returned),
+            Wrote::Inserted | Wrote::Added(_) => (1, None),
+        })
     }
 
     /// Runs a statement once for each row of parameters, until one fails, and gives the number of

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use crate::direct::Direct;
 use crate::memory::{GATHERED_ROW_BYTES, Meter, length};
-use crate::{Description, Error, ErrorKind, Rows, Series, Session, SqlValue};
+use crate::{Carried, Description, Error, ErrorKind, Rows, Series, Session, SqlValue};
 
 /// A batch of a limited number of rows also ends at this size.
 const BATCH_BYTES: usize = 256 << 10;
@@ -142,9 +142,28 @@ impl Session {
         })
     }
 
+    /// Rolls back a transaction that has only read, and forgets all but the compiled statements.
+    /// False if a new session would still differ from it.
+    pub fn renew(&mut self) -> bool {
+        self.finish();
+        self.isolation = None;
+        self.last_commit = None;
+        // A statement may warn only when it is compiled.
+        !self.has_warned
+            && !self.has_temporary
+            && self.wants_foreign_keys
+            && (self.explicit.is_none() || self.end(false).is_ok())
+            && self.take_over(Carried::default()).is_ok()
+    }
+
     /// How many rows the session's statements have read, for tests of the planner.
     pub fn rows_read(&self) -> u64 {
         self.context.rows_read.get()
+    }
+
+    /// True while a query runs without SQLite's machine, for tests.
+    pub fn is_running_directly(&self) -> bool {
+        self.running.is_some()
     }
 
     /// The rows that [`Rows::into_batch`] has left. Any other statement ends them.

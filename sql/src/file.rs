@@ -89,7 +89,9 @@ impl FileSession {
         self.begin(!starts("DROP TABLE IF EXISTS") && !starts("DROP VIEW IF EXISTS"))?;
         let snapshot = Snapshot(self);
         self.is_committing.store(false, Ordering::Relaxed);
-        self.context.planning.replace(Planning::new(&tokens));
+        let mut planning = Planning::new(&tokens);
+        planning.has_or = true; // perhaps in a view
+        self.context.planning.replace(planning);
         self.context.is_planned.set(false);
         let mut compiled = Statement::verbatim(&self.connection, sql);
         if self.context.is_planned.get() {

@@ -27,7 +27,7 @@
 //! commits anything of the engine's; `transaction` does. Introspection and DDL run on `catalog`, a
 //! second SQLite connection with an empty ordinary table for each class.
 //! `typing` converts what is compared with a column as a write would.
-//! `direct` runs the plainest statements, on one row or on all, without SQLite.
+//! `direct` runs the plainest statements on one table without SQLite.
 //! `confined` and `allowance` hold a session that a node runs for a client to its limits.
 
 #[cfg(doctest)]

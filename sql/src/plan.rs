@@ -6,7 +6,7 @@
 //!   value. Only so does SQLite learn where the plan is valid: a condition of a LEFT JOIN must not
 //!   select the rows of the left table.
 //! * SQLite checks every condition again on each row, but for equalities on the leading integers of
-//!   a key, and for literals that the cursor compares exactly.
+//!   a key, for ranges of dates, and for literals that the cursor compares exactly.
 //! * Statistics decide between plans, and never what a plan gives.
 //! * SQLite compares a `uint8` from 2^63 on rounded, so the cursor checks such equalities too.
 
@@ -15,19 +15,21 @@ mod cost;
 mod derived;
 mod early;
 mod explain;
+mod order;
 mod statistics;
 
 use std::rc::Rc;
 
 use quorate::schema::Type;
 
-use crate::tables::{Table, TableColumn, TableIndex};
+use crate::bounds::is_exact_limit;
+use crate::tables::{Table, TableColumn};
 use crate::walk::filter::{Check, Key};
 pub(crate) use automatic::WideColumns;
 use cost::{Estimator, POINT};
 pub(crate) use derived::Derived;
-use early::Given;
 pub(crate) use early::Ordered;
+use order::Given;
 pub(crate) use statistics::{Assumptions, Planning, Statistics, Survey};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,6 +55,11 @@ pub(crate) enum Operator {
 }
 
 impl Operator {
+    /// True if an index has the rows that pass under several keys. NaN reads as NULL.
+    fn is_list(self, column: &TableColumn) -> bool {
+        self == Operator::In || self == Operator::IsNull && column.is_real()
+    }
+
     fn sign(self) -> &'static str {
         match self {
             Operator::Equal | Operator::Is | Operator::IsNull => "=",
@@ -93,6 +100,12 @@ impl Condition {
         let is_range = matches!(self.operator, Operator::Above { .. } | Operator::Below { .. });
         self.column == column || self.column == table.original(column) && !is_range
     }
+
+    /// True for a range that the cursor applies exactly, whatever its value is.
+    fn is_exact_limit(&self, table: &Table) -> bool {
+        let column = &table.columns[self.column];
+        Key::fits(column) && is_exact_limit(&column.ty, self.operator) && !self.is_volatile
+    }
 }
 
 /// The question of SQLite's planner.
@@ -115,6 +128,8 @@ pub(crate) struct Request {
     pub(crate) may_stop_early: bool,
     /// The statement joins tables.
     pub(crate) has_join: bool,
+    /// The statement has an `OR`, for whose arms SQLite may weigh plans of their own.
+    pub(crate) has_or: bool,
     /// One row is enough of all that are equal in these columns.
     pub(crate) distinct_columns: Option<Vec<usize>>,
 }
@@ -193,7 +208,7 @@ pub(crate) struct Choice {
     pub(crate) rows: f64,
     pub(crate) cost: f64,
     /// It has an equality for each part of a unique key.
-    is_point: bool,
+    pub(crate) is_point: bool,
     /// Set if its index gives the order, or some first terms of it.
     given: Option<Given>,
     /// At most one row comes. An UPDATE or DELETE then looks at the first row only.
@@ -234,7 +249,8 @@ pub(crate) fn choose(survey: &Survey<'_>, request: &Request) -> Choice {
     }
     let indexed = (0..table.indexes.len()).filter_map(|at| by_index(table, at, &usable, request));
     let (points, mut others): (Vec<_>, Vec<_>) = indexed.partition(|choice| choice.is_point);
-    let mut best = points.into_iter().min_by_key(|point| !point.is_single).unwrap_or_else(|| {
+    let point = points.into_iter().min_by_key(|point| !point.is_single);
+    let mut best = point.or_else(|| unrivalled(table, request, &others)).unwrap_or_else(|| {
         let estimator = Estimator::new(survey, &usable);
         if let Some(longest_first) = derived::by_prefix(table, &usable, request, &estimator) {
             return longest_first;
@@ -250,6 +266,24 @@ pub(crate) fn choose(survey: &Survey<'_>, request: &Request) -> Choice {
     });
     best.match_wide_numbers(table, &usable);
     best
+}
+
+/// An index that serves all conditions and the order, if SQLite has no use for its cost. It needs
+/// no statistics, whose samples take a new session many times as long as the query.
+fn unrivalled(table: &Table, request: &Request, choices: &[Choice]) -> Option<Choice> {
+    if request.has_join || request.has_or || !request.awaited.is_empty() {
+        return None;
+    }
+    let serving = choices.iter().filter_map(|choice| {
+        let Access::Index(access) = &choice.plan.access else { return None };
+        let is_served =
+            |c: &Condition| c.operator == Operator::NotNull || c.is_constant && choice.uses(c);
+        (choice.plan.order == request.order && request.conditions.iter().all(is_served))
+            .then_some((choice, access.index))
+    });
+    let mut best = serving.min_by_key(|(_, index)| table.primary != Some(*index))?.0.clone();
+    best.skip_duplicates(table, request);
+    Some(best)
 }
 
 /// The cheapest way to all rows that pass. `choices` are those with an index, and are weighed.
@@ -288,7 +322,7 @@ fn is_usable(table: &Table, request: &Request, condition: &Condition) -> bool {
             Operator::In if condition.is_moved => true,
             Operator::In => has_collation && !(request.has_collate && compares_text(column)),
             Operator::Is => has_collation && has_true_nulls,
-            Operator::IsNull => has_true_nulls,
+            Operator::IsNull => column.ty != Type::Autoid,
             Operator::NotNull => request.may_stop_early && column.is_nullable,
             Operator::Above { .. } | Operator::Below { .. } => has_collation && column.is_ordered(),
             Operator::Like | Operator::Glob => column.is_text(),
@@ -349,16 +383,19 @@ fn by_index(table: &Table, at: usize, usable: &[&Condition], request: &Request) 
         usable.iter().copied().find(|c| c.narrows(table, column) && is_own(c) && is_it(c.operator))
     };
     let mut used: Vec<&Condition> = Vec::new();
-    for (column, _) in &index.parts {
-        let has_list = used.iter().any(|c| c.operator == Operator::In);
+    for (column, _) in &index.key {
+        let has_list = used.iter().any(|c| c.operator.is_list(&table.columns[c.column]));
+        let fits = |op: Operator| !(has_list && op.is_list(&table.columns[*column]));
         let found = find(*column, &|op| op == Operator::Equal)
-            .or_else(|| find(*column, &|op| matches!(op, Operator::Is | Operator::IsNull)))
-            .or_else(|| find(*column, &|op| op == Operator::In && !has_list));
+            .or_else(|| {
+                find(*column, &|op| matches!(op, Operator::Is | Operator::IsNull) && fits(op))
+            })
+            .or_else(|| find(*column, &|op| op == Operator::In && fits(op)));
         let Some(found) = found else { break };
         used.push(found);
     }
     let equal: Vec<Operator> = used.iter().map(|c| c.operator).collect();
-    if let Some((column, _)) = index.parts.get(equal.len()) {
+    if let Some((column, _)) = index.key.get(equal.len()) {
         if !index.is_tree {
             return None;
         }
@@ -368,10 +405,10 @@ fn by_index(table: &Table, at: usize, usable: &[&Condition], request: &Request) 
             used.extend(find(*column, &|op| matches!(op, Operator::Like | Operator::Glob)));
         }
     }
-    let given = given(table, index, &equal, &request.order);
+    let given = order::given(table, &index.key, &equal, request);
     let has_start =
         used[equal.len()..].iter().any(|c| !matches!(c.operator, Operator::Below { .. }));
-    if let Some((column, _)) = index.parts.get(equal.len())
+    if let Some((column, _)) = index.key.get(equal.len())
         && given.is_some()
         && !has_start
     {
@@ -395,42 +432,13 @@ fn by_index(table: &Table, at: usize, usable: &[&Condition], request: &Request) 
     choice.is_single = is_point && index.parts.iter().all(|part| is_exact(&table.columns[part.0]));
     let is_sure = |c: &&Condition| {
         c.operator == Operator::Equal && matches!(table.columns[c.column].ty, Type::Signed(_))
+            || c.is_exact_limit(table)
     };
     // A hash index is given up for a scan if any part has no single key.
     if index.is_tree || used.iter().all(is_sure) {
         choice.sure = used.into_iter().take_while(is_sure).map(|c| c.position).collect();
     }
     Some(choice)
-}
-
-/// What the index gives of the order. None unless that is all of it, or divides its rows.
-fn given(
-    table: &Table,
-    index: &TableIndex,
-    equal: &[Operator],
-    order: &[(usize, bool)],
-) -> Option<Given> {
-    if order.is_empty() || equal.contains(&Operator::In) {
-        return None;
-    }
-    let (fixed, free) = index.parts.split_at(equal.len());
-    let (mut parts, mut is_backward) = (free.iter().enumerate(), None);
-    let is_given = |(column, is_descending): &&(usize, bool)| {
-        if fixed.iter().any(|part| part.0 == *column) {
-            return true;
-        }
-        let Some((at, part)) = parts.next().filter(|(_, part)| part.0 == *column) else {
-            return false;
-        };
-        let column = &table.columns[*column];
-        // NaN sorts last in an index and first in SQL. The cursor can look for it in one part only.
-        let is_ordered = column.is_ordered() && (at == 0 || !column.is_real());
-        let is_reversed = part.1 != *is_descending;
-        is_ordered && *is_backward.get_or_insert(is_reversed) == is_reversed
-    };
-    let terms = order.iter().take_while(is_given).count();
-    (terms == order.len() || is_backward.is_some())
-        .then(|| Given { terms, is_backward: is_backward.unwrap_or(false) })
 }
 
 impl Choice {
@@ -542,7 +550,8 @@ impl Choice {
                 let argument = self.arguments.len();
                 self.plan.filters.push(Filter { column, operator, argument, is_literal });
                 self.arguments.push((position, operator == Operator::In));
-                self.sure.extend(condition.is_exact.then_some(position));
+                let is_exact = condition.is_exact || condition.is_exact_limit(table);
+                self.sure.extend(is_exact.then_some(position));
             }
         }
     }

@@ -206,6 +206,7 @@ impl Session {
         self.context.has_collate.set(has_collate);
         let is_rowid = |name: String| ROWID.iter().any(|rowid| rowid.eq_ignore_ascii_case(&name));
         let mut planning = Planning::new(tokens);
+        planning.has_or |= self.has_temporary; // in a view
         planning.lacks_rowid =
             !self.has_temporary && !tokens.iter().filter_map(Token::name).any(is_rowid);
         self.context.planning.replace(planning);

@@ -3,6 +3,7 @@
 use quorate::schema::Type;
 
 use crate::change::OwnedRow;
+use crate::direct::Running;
 use crate::memory::Meter;
 use crate::prepare::Action;
 use crate::sqlite::Statement;
@@ -38,9 +39,15 @@ pub struct Rows<'s> {
 /// One row, valid until the next one is asked for.
 #[derive(Clone, Copy)]
 pub struct Row<'r> {
-    statement: Option<&'r Statement>,
-    copied: &'r [SqlValue<'static>],
+    source: Source<'r>,
     width: usize,
+}
+
+#[derive(Clone, Copy)]
+enum Source<'r> {
+    Copied(&'r [SqlValue<'static>]),
+    Direct(&'r Running),
+    Sqlite(&'r Statement),
 }
 
 impl<'s> Rows<'s> {
@@ -83,8 +90,7 @@ impl<'s> Rows<'s> {
             let Some(row) = self.copied.next() else { return Ok(None) };
             self.current = row;
             return Ok(Some(Row {
-                statement: None,
-                copied: &self.current,
+                source: Source::Copied(&self.current),
                 width: self.current.len(),
             }));
         }
@@ -93,11 +99,12 @@ impl<'s> Rows<'s> {
             return Ok(None);
         }
         let prepared = self.session.cache.current();
-        let statement = match &prepared.action {
-            Action::Read(statement) | Action::Describe(statement) => Some(statement),
-            _ => None,
+        let source = match (&self.session.running, &prepared.action) {
+            (Some(running), _) => Source::Direct(running),
+            (_, Action::Read(statement) | Action::Describe(statement)) => Source::Sqlite(statement),
+            _ => return Ok(None),
         };
-        Ok(Some(Row { statement, copied: &[], width: prepared.description.columns.len() }))
+        Ok(Some(Row { source, width: prepared.description.columns.len() }))
     }
 
     /// Copies of all remaining rows. Errors as [`Rows::next`], and
@@ -165,6 +172,7 @@ impl Drop for Rows<'_> {
             self.session.finish();
         }
         self.session.context.pause();
+        self.session.pass_on_warning();
     }
 }
 
@@ -177,9 +185,10 @@ impl<'r> Row<'r> {
     #[inline]
     pub fn get(&self, column: usize) -> SqlValue<'r> {
         assert!(column < self.width, "column {column} of a row with {}", self.width);
-        match self.statement {
-            Some(statement) => statement.value(column),
-            None => self.copied[column].borrowed(),
+        match self.source {
+            Source::Copied(values) => values[column].borrowed(),
+            Source::Direct(running) => running.value(column),
+            Source::Sqlite(statement) => statement.value(column),
         }
     }
 

@@ -11,6 +11,7 @@ use rusqlite::functions::FunctionFlags;
 use crate::attempts::Attempts;
 use crate::change::OwnedRow;
 use crate::context::{Context, Counter, Counters};
+use crate::direct::Running;
 use crate::guard::Guarded;
 use crate::prepare::{Action, Cache, Prepared};
 use crate::tables::Tables;
@@ -27,6 +28,8 @@ use crate::{
 /// database's `max_connections`, and keeps the database alive as a clone of it does.
 pub struct Session {
     pub(crate) cache: Cache,
+    /// The query whose rows are streamed, if it runs without SQLite.
+    pub(crate) running: Option<Running>,
     pub(crate) catalog: Option<Guarded>,
     pub(crate) main: Guarded,
     pub(crate) context: Rc<Context>,
@@ -49,6 +52,7 @@ pub struct Session {
     pub(crate) last_commit: Option<Index>,
     /// It has made a temporary table or view at some time.
     pub(crate) has_temporary: bool,
+    pub(crate) has_warned: bool,
     /// SQLite's `BEGIN` and `COMMIT`, once they were used.
     pub(crate) brackets: [Option<sqlite::Statement>; 2],
     pub(crate) commit_check: Option<crate::interrupt::Check>,
@@ -84,6 +88,7 @@ impl Session {
         main.trusted(|connection| sqlite::add_session_functions(connection, &context))?;
         Ok(Session {
             cache: Cache::default(),
+            running: None,
             catalog: None,
             main,
             context,
@@ -99,6 +104,7 @@ impl Session {
             wants_foreign_keys: true,
             last_commit: None,
             has_temporary: false,
+            has_warned: false,
             brackets: [None, None],
             commit_check: None,
             warning_handler: Box::new(|warning| tracing::warn!("{warning}")),
@@ -208,7 +214,16 @@ impl Session {
     /// Gives a driver's warning to the handler.
     #[doc(hidden)]
     pub fn warn(&mut self, warning: &str) {
+        self.has_warned = true;
         (self.warning_handler)(warning);
+    }
+
+    /// Gives the warning of the last statement's cursors, if they have one.
+    #[inline]
+    pub(crate) fn pass_on_warning(&mut self) {
+        if let Some(warning) = self.context.warning.take() {
+            self.warn(&warning);
+        }
     }
 
     #[inline]
@@ -312,6 +327,11 @@ impl Session {
                 self.leave();
                 return Ok((rows, None));
             }
+            self.running = self.start_directly(values);
+            if self.running.is_some() {
+                self.is_streaming = true;
+                return Ok((Vec::new(), None));
+            }
             self.join_sqlite()?;
         }
         let result = match &mut self.cache.current_mut().action {
@@ -357,7 +377,7 @@ impl Session {
                 compiled => compiled,
             };
             let mut prepared = compiled.map_err(|error| error.with_file(self.database()))?;
-            prepared.kept.direct = self.recognise(sql, &prepared);
+            self.recognise(sql, &mut prepared, None);
             self.cache.insert(sql, prepared);
         }
         Ok(())
@@ -411,9 +431,12 @@ impl Session {
     /// Steps the query whose rows are streamed. False at its end.
     #[inline]
     pub(crate) fn step(&mut self) -> Result<bool, Error> {
-        let stepped = match &mut self.cache.current_mut().action {
-            Action::Read(statement) | Action::Describe(statement) => statement.step(),
-            _ => Ok(false),
+        let stepped = match &mut self.running {
+            Some(running) => running.step(&self.context),
+            None => match &mut self.cache.current_mut().action {
+                Action::Read(statement) | Action::Describe(statement) => statement.step(),
+                _ => Ok(false),
+            },
         };
         if !matches!(stepped, Ok(true)) {
             self.finish();
@@ -428,8 +451,9 @@ impl Session {
     #[inline]
     pub(crate) fn finish(&mut self) {
         if std::mem::take(&mut self.is_streaming) {
-            if let Action::Read(statement) | Action::Describe(statement) =
-                &mut self.cache.current_mut().action
+            if self.running.take().is_none()
+                && let Action::Read(statement) | Action::Describe(statement) =
+                    &mut self.cache.current_mut().action
             {
                 statement.reset();
             }

@@ -121,8 +121,6 @@ pub(crate) struct Table {
     /// The plans that statements name by their position here. Each is there once.
     pub(crate) plans: RefCell<Vec<Rc<Plan>>>,
     pub(crate) statistics: Statistics,
-    /// The most recently used one first.
-    pub(crate) frontiers: RefCell<Vec<crate::walk::frontier::Frontier>>,
     /// The left side of the `MATCH` that SQLite may be about to evaluate.
     pub(crate) last_read: Cell<Option<matching::Read>>,
     pub(crate) nearest: Option<nearest::Function>,
@@ -155,7 +153,11 @@ pub(crate) struct TableIndex {
     pub(crate) is_unique: bool,
     /// The column of each part, and whether it is descending.
     pub(crate) parts: Vec<(usize, bool)>,
+    /// The same, and then the table's key if the index ends with that. Only searches see it.
+    pub(crate) key: Vec<(usize, bool)>,
     pub(crate) keys: Keys,
+    /// The session has warned of a slow query on it.
+    pub(crate) is_reported: Cell<bool>,
 }
 
 /// Names that SQL can tell apart: it ignores the case of A to Z, and the schema does not.
@@ -298,7 +300,6 @@ impl Table {
             row_key,
             plans: RefCell::default(),
             statistics: Statistics::default(),
-            frontiers: RefCell::default(),
             last_read: Cell::default(),
             nearest: None,
         }

@@ -390,6 +390,7 @@ unsafe fn request(info: *mut ffi::sqlite3_index_info, binding: &Binding) -> Requ
     Request {
         may_stop_early: planning.may_stop_early(&binding.table, &terms),
         has_join: planning.has_join,
+        has_or: planning.has_or,
         distinct_columns: may_skip.then(|| (0..63).filter(|at| used >> at & 1 == 1).collect()),
         conditions,
         awaited: awaited.map(|it| column(it.iColumn)).collect(),

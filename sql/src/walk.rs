@@ -5,15 +5,14 @@
 
 mod derived;
 pub(crate) mod filter;
-pub(crate) mod frontier;
+mod merge;
 pub(crate) mod ordered;
 mod pile;
+pub(crate) mod ranges;
 mod site;
 pub(crate) mod spot;
 
-use std::cell::Cell;
 use std::cmp::Ordering;
-use std::ops::Bound;
 use std::rc::Rc;
 
 use foldhash::HashMap;
@@ -28,18 +27,20 @@ use crate::convert::{self, parse_reference, reference_text};
 use crate::nearest::Neighbours;
 use crate::plan::{Access, IndexAccess, Operator, Plan};
 use crate::sqlite::Argument;
-use crate::tables::{Table, TableColumn, TableIndex};
+use crate::tables::{Table, TableColumn};
 use crate::{Error, SqlValue, casefold, to_sql};
-use filter::Key;
+use filter::{Check, Key};
+use ranges::{Range, Reading, Selection};
 use site::Site;
+pub(crate) use site::passes;
 
-type Found<'t> = (Handle, Record<'t>);
+pub(crate) type Found<'t> = (Handle, Record<'t>);
 type Parts = SmallVec<[Value; 4]>;
 type Source<'t> = Box<dyn Steps<'t> + 't>;
 
 /// The loops over an iterator, compiled for each one. Returning each row through a dynamic call
 /// takes longer than testing it.
-trait Steps<'t>: Iterator<Item = Found<'t>> {
+pub(crate) trait Steps<'t>: Iterator<Item = Found<'t>> {
     fn step(&mut self, current: &mut Option<Found<'t>>) {
         *current = self.next();
     }
@@ -47,12 +48,12 @@ trait Steps<'t>: Iterator<Item = Found<'t>> {
     /// Stops at a row that passes or at the end. False if it is time to look for an interrupt.
     fn step_checked(
         &mut self,
-        (site, table): (&Site<'t>, &Table),
+        (checks, table): (&[(usize, Check)], &Table),
         skipped: &mut usize,
         current: &mut Option<Found<'t>>,
     ) -> bool {
         for (handle, record) in self {
-            if site.passes(table, &record) {
+            if passes(checks, table, &record) {
                 *current = Some((handle, record));
                 break;
             }
@@ -124,16 +125,10 @@ pub(crate) struct Search<'s, 't> {
     pub(crate) is_ordered: bool,
 }
 
-/// The part of a search that may outlast SQLite's call.
-struct Reading<'t> {
-    table: Rc<Table>,
-    transaction: &'t Transaction<'t>,
-    rows_read: Rc<Cell<u64>>,
-}
-
-/// The rows of an access. A point needs no iterator.
-enum Hits<'t> {
+/// The rows of an access. A point needs no iterator, and a range can pass over rows.
+pub(crate) enum Hits<'t> {
     Point(Option<Found<'t>>),
+    Range(Box<Range<'t>>),
     Many(Source<'t>),
 }
 
@@ -141,7 +136,21 @@ impl<'t> Hits<'t> {
     fn into_source(self) -> Source<'t> {
         match self {
             Hits::Point(found) => Box::new(found.into_iter()),
+            Hits::Range(range) => range,
             Hits::Many(source) => source,
+        }
+    }
+}
+
+impl<'t> Iterator for Hits<'t> {
+    type Item = Found<'t>;
+
+    #[inline]
+    fn next(&mut self) -> Option<Found<'t>> {
+        match self {
+            Hits::Point(found) => found.take(),
+            Hits::Range(range) => range.next(),
+            Hits::Many(source) => source.next(),
         }
     }
 }
@@ -155,7 +164,7 @@ impl<'t> Walk<'t> {
             Access::Written => {
                 self.rest = Rest::Written(Rc::clone(&search.context.written.borrow()), 0)
             }
-            Access::Count => self.rest = Rest::Count(search.count()?),
+            Access::Count => self.rest = Rest::Count(search.reading().count()?),
             Access::Nearest { arguments, .. } => {
                 if let Some(mut rows) = Neighbours::new(search, arguments)? {
                     (self.current, self.rest) = (rows.next(), Rest::Nearest(Box::new(rows)));
@@ -174,7 +183,7 @@ impl<'t> Walk<'t> {
     fn give(&mut self, hits: Hits<'t>) {
         match hits {
             Hits::Point(found) => self.current = found,
-            Hits::Many(mut rows) => (self.current, self.rest) = (rows.next(), Rest::All(rows)),
+            mut rows => (self.current, self.rest) = (rows.next(), Rest::All(rows.into_source())),
         }
     }
 
@@ -205,7 +214,7 @@ impl<'t> Walk<'t> {
         match &mut self.rest {
             Rest::All(rows) => (**rows).step(&mut self.current),
             Rest::Checked { site, rows } => {
-                let checks = (&self.sites[*site], table);
+                let checks = (self.sites[*site].checks(), table);
                 while !(**rows).step_checked(checks, &mut self.skipped, &mut self.current) {
                     if context.interrupt.is_due() {
                         return Err(Error::interrupted());
@@ -286,18 +295,6 @@ impl<'t> Search<'_, 't> {
         }
     }
 
-    fn count(&self) -> Result<u64, Error> {
-        // The engine goes through the own writes of all classes, which may take longer than a scan.
-        let (class, few) = (self.table.class(), self.transaction.writes() / 64);
-        if self.transaction.count_in_snapshot(class)? < few as u64 {
-            let rows = self.scan()?.take(few).count();
-            if rows < few {
-                return Ok(rows as u64);
-            }
-        }
-        Ok(self.transaction.count(&class.name)?)
-    }
-
     #[inline]
     fn by_access(&self) -> Result<Hits<'t>, Error> {
         match &self.plan.access {
@@ -338,18 +335,12 @@ impl<'t> Search<'_, 't> {
     }
 
     fn scan(&self) -> Result<Source<'t>, Error> {
-        Ok(self.reading().counted(self.transaction.scan(&self.table.class().name)?))
-    }
-
-    fn reading(&self) -> Reading<'t> {
-        let (table, rows_read) = (Rc::clone(self.table), Rc::clone(&self.context.rows_read));
-        Reading { table, transaction: self.transaction, rows_read }
+        self.reading().scan()
     }
 
     #[inline]
-    fn point(&self, index: &TableIndex, key: &[Value]) -> Result<Hits<'t>, Error> {
-        self.context.rows_read.update(|rows| rows + 1);
-        Ok(Hits::Point(self.transaction.look_up(index.lookup()?, key)?))
+    fn reading(&self) -> Reading<'t> {
+        Reading::new(self.context, self.table, self.transaction)
     }
 
     #[inline]
@@ -360,7 +351,8 @@ impl<'t> Search<'_, 't> {
             && index.is_unique
             && let Equal::One(key) = bounds::equal_in(table, *column, self.arguments[0])
         {
-            return self.point(index, &[key]);
+            self.context.rows_read.update(|rows| rows + 1);
+            return Ok(Hits::Point(self.transaction.look_up(index.lookup()?, &[key][..])?));
         }
         self.by_parts(access)
     }
@@ -368,112 +360,61 @@ impl<'t> Search<'_, 't> {
     fn by_parts(&self, access: &IndexAccess) -> Result<Hits<'t>, Error> {
         let (table, index) = (self.table, &self.table.indexes[access.index]);
         let mut arguments = self.arguments.iter().copied();
-        let (mut prefix, mut list) = (Parts::new(), None);
-        for (operator, (column, _)) in access.equal.iter().zip(&index.parts) {
+        let mut selection = Selection::all();
+        for (operator, (column, _)) in access.equal.iter().zip(&index.key) {
             let argument = arguments.next().expect("each condition has an argument");
-            let is_nullable = table.columns[*column].is_nullable;
             let equal = |argument: Argument<'_>| bounds::equal_in(table, *column, argument);
-            let key = match operator {
+            let has_keys = match operator {
                 Operator::In => match bounds::listed(equal, argument, usize::MAX)? {
-                    Some(mut keys) if keys.len() > 1 => {
-                        keys.sort_by(Value::key_order);
-                        keys.dedup_by(|a, b| a.key_order(b).is_eq());
-                        Equal::One(list.insert((prefix.len(), keys)).1[0].clone())
-                    }
-                    Some(mut keys) => keys.pop().map_or(Equal::None, Equal::One),
-                    None => Equal::Unknown,
+                    Some(keys) => selection.push_list(keys),
+                    None => return self.by_first_parts(access, selection),
                 },
-                Operator::Is | Operator::IsNull
-                    if is_nullable && argument.value() == SqlValue::Null =>
-                {
-                    Equal::One(Value::Null)
+                Operator::Is | Operator::IsNull if argument.value() == SqlValue::Null => {
+                    selection.push_nulls(&table.columns[*column])
                 }
-                _ => equal(argument),
+                _ => match equal(argument) {
+                    Equal::One(key) => {
+                        selection.prefix.push(key);
+                        true
+                    }
+                    Equal::None => false,
+                    Equal::Unknown => return self.by_first_parts(access, selection),
+                },
             };
-            match key {
-                Equal::One(key) => prefix.push(key),
-                Equal::None => return Ok(Hits::Point(None)),
-                Equal::Unknown if !index.is_tree => return Ok(self.in_order(self.scan()?)),
-                Equal::Unknown => {
-                    // The parts from here on are left to SQLite.
-                    prefix.truncate(list.map_or(prefix.len(), |(at, _)| at));
-                    return Ok(self.in_order(self.reading().range(access, &prefix, &Span::ALL)?));
-                }
+            if !has_keys {
+                return Ok(Hits::Point(None));
             }
         }
-        if list.is_none() && is_point(index, &prefix) {
-            return self.point(index, &prefix);
-        }
-        let mut span = Span::ALL;
+        let span = &mut selection.span;
         for limit in access.limits.iter().copied().zip(arguments) {
-            let TableColumn { ty, twin_of, .. } = &table.columns[index.parts[prefix.len()].0];
+            let TableColumn { ty, twin_of, .. } = &table.columns[index.key[access.equal.len()].0];
             if twin_of.is_some() && matches!(limit.0, Operator::Like | Operator::Glob) {
-                span = casefold::span_of_pattern(limit);
+                *span = casefold::span_of_pattern(limit);
                 continue;
             }
             if !span.limit(&table.dictionary, ty, limit, self.context.has_numeric_text.get()) {
                 return Ok(Hits::Point(None));
             }
         }
-        let Some((at, keys)) = list else {
-            if self.plan.is_distinct {
-                return self.distinct(access, &prefix, span).map(Hits::Many);
-            }
-            let rows = self.reading().range(access, &prefix, &span)?;
-            let has_nan = self.has_nan(access, &prefix)?;
-            return Ok(if has_nan { self.in_order(rows) } else { Hits::Many(rows) });
-        };
-        let range = |key| {
-            prefix[at] = key;
-            self.reading().range(access, &prefix, &span)
-        };
-        let ranges: Vec<Source<'t>> = keys.into_iter().map(range).collect::<Result<_, _>>()?;
-        Ok(Hits::Many(Box::new(ranges.into_iter().flatten())))
-    }
-
-    /// True if NaN spoils the order: an index has it last, and SQL, where it is NULL, first.
-    fn has_nan(&self, access: &IndexAccess, prefix: &[Value]) -> Result<bool, Error> {
-        let index = &self.table.indexes[access.index];
-        let is_real = |part: &&(usize, bool)| self.table.columns[part.0].is_real();
-        let next = index.parts.get(prefix.len()).filter(is_real);
-        // No NULL passes a limit.
-        if next.is_none() || !self.is_ordered || !access.limits.is_empty() {
-            return Ok(false);
+        if self.plan.is_distinct {
+            return self.distinct(access, &selection.prefix, selection.span).map(Hits::Many);
         }
-        let key = [prefix, &[Value::Float(f32::NAN)]].concat();
-        Ok(self.transaction.cursor_of(index.lookup()?)?.prefix(&key)?.first().is_some())
+        self.reading().select(access, &mut selection, self.is_ordered.then_some(self.plan))
     }
 
-    /// The rows in the order that the plan has promised.
-    fn in_order(&self, rows: Source<'t>) -> Hits<'t> {
+    /// The rows for a search whose next part has no known keys. SQLite checks that and the others.
+    fn by_first_parts(&self, access: &IndexAccess, first: Selection) -> Result<Hits<'t>, Error> {
+        let prefix = &first.prefix[..first.list.map_or(first.prefix.len(), |(at, _)| at)];
+        let rows = match self.table.indexes[access.index].is_tree {
+            true => self.reading().range(access, prefix, &Span::ALL)?,
+            false => Hits::Many(self.scan()?),
+        };
         if !self.is_ordered {
-            return Hits::Many(rows);
+            return Ok(rows);
         }
-        Hits::Many(Box::new(self.sorted(rows.collect(), |found: &Found<'t>| &found.1)))
-    }
-
-    fn sorted<T, F: Fn(&T) -> &Record<'t>>(
-        &self,
-        items: Vec<T>,
-        record: F,
-    ) -> std::vec::IntoIter<T> {
-        let order = &self.plan.order;
-        let mut keys = Vec::with_capacity(items.len() * order.len());
-        for item in &items {
-            keys.extend(
-                order.iter().map(|term| sort_key(&self.table.columns[term.0], record(item))),
-            );
-        }
-        let mut items: Vec<(&[Value], T)> = keys.chunks(order.len().max(1)).zip(items).collect();
-        items.sort_by(|(a, _), (b, _)| {
-            let terms = a.iter().zip(*b).zip(order);
-            let mut orders = terms.map(|((a, b), (_, is_descending))| match is_descending {
-                true => b.key_order(a),
-                false => a.key_order(b),
-            });
-            orders.find(|order| order.is_ne()).unwrap_or(Ordering::Equal)
-        });
-        items.into_iter().map(|(_, item)| item).collect::<Vec<T>>().into_iter()
+        let rows =
+            rows.zip(0..).map(|(row, step)| self.context.interrupt.at_step(step).map(|()| row));
+        Ok(self.reading().sort(rows.collect::<Result<_, _>>()?, &self.plan.order))
     }
 
     /// The rows in the order of the plan; each group keeps the order of the access.
@@ -493,62 +434,33 @@ impl<'t> Search<'_, 't> {
                 None => drop(groups.insert(key.clone(), vec![found])),
             }
         }
+        let groups = groups.into_values().collect();
         let groups =
-            self.sorted(groups.into_values().collect(), |rows: &Vec<Found<'t>>| &rows[0].1);
+            sorted(self.table, &self.plan.order, groups, |rows: &Vec<Found<'t>>| &rows[0].1);
         Ok(Hits::Many(Box::new(fetching_ahead(groups))))
     }
 }
 
-impl<'t> Reading<'t> {
-    fn range(
-        &self,
-        access: &IndexAccess,
-        prefix: &[Value],
-        span: &Span,
-    ) -> Result<Source<'t>, Error> {
-        let index = &self.table.indexes[access.index];
-        if is_point(index, prefix) {
-            return Ok(self.counted(self.transaction.look_up(index.lookup()?, prefix)?.into_iter()));
-        }
-        let mut cursor = self.cursor(access, prefix, span)?;
-        if !access.is_backward {
-            return Ok(self.counted(cursor.rows()));
-        }
-        let last = cursor.last();
-        Ok(self.counted(last.into_iter().chain(std::iter::from_fn(move || cursor.prev()))))
+fn sorted<'t, T, F: Fn(&T) -> &Record<'t>>(
+    table: &Table,
+    order: &[(usize, bool)],
+    items: Vec<T>,
+    record: F,
+) -> std::vec::IntoIter<T> {
+    let mut keys = Vec::with_capacity(items.len() * order.len());
+    for item in &items {
+        keys.extend(order.iter().map(|term| sort_key(&table.columns[term.0], record(item))));
     }
-
-    #[inline]
-    fn cursor(
-        &self,
-        access: &IndexAccess,
-        prefix: &[Value],
-        span: &Span,
-    ) -> Result<quorate::Cursor<'t>, Error> {
-        let index = &self.table.indexes[access.index];
-        let cursor = self.transaction.cursor_of(index.lookup()?)?;
-        let is_limited = span.low != Bound::Unbounded || span.high != Bound::Unbounded;
-        let Some((_, is_descending)) = index.parts.get(prefix.len()).filter(|_| is_limited) else {
-            return Ok(cursor.prefix(prefix)?);
-        };
-        let key = |bound: &Bound<Value>| match bound {
-            Bound::Unbounded => Bound::Included(prefix.to_vec()),
-            bound => bound.clone().map(|last| [prefix, &[last]].concat()),
-        };
-        let (low, high) = (key(&span.low), key(&span.high));
-        let (from, to) = if *is_descending { (high, low) } else { (low, high) };
-        Ok(cursor.range(from.as_ref().map(Vec::as_slice), to.as_ref().map(Vec::as_slice))?)
-    }
-
-    fn counted(&self, rows: impl Iterator<Item = Found<'t>> + 't) -> Source<'t> {
-        let rows_read = Rc::clone(&self.rows_read);
-        Box::new(rows.inspect(move |_| rows_read.update(|rows| rows + 1)))
-    }
-}
-
-#[inline]
-fn is_point(index: &TableIndex, key: &[Value]) -> bool {
-    index.is_unique && key.len() == index.parts.len() && !key.iter().any(Value::is_null)
+    let mut items: Vec<(&[Value], T)> = keys.chunks(order.len().max(1)).zip(items).collect();
+    items.sort_by(|(a, _), (b, _)| {
+        let terms = a.iter().zip(*b).zip(order);
+        let mut orders = terms.map(|((a, b), (_, is_descending))| match is_descending {
+            true => b.key_order(a),
+            false => a.key_order(b),
+        });
+        orders.find(|order| order.is_ne()).unwrap_or(Ordering::Equal)
+    });
+    items.into_iter().map(|(_, item)| item).collect::<Vec<T>>().into_iter()
 }
 
 #[inline(always)]

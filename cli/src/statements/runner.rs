@@ -263,9 +263,8 @@ impl Draft {
         let is_streamed = rows.is_streamed();
         while let Some(row) = rows.next()? {
             // A row is copied twice on its way out. The rows of a write were counted already.
-            if is_streamed
-                && row.values().map(|it| length(&it)).sum::<u64>() > Allowance::limit_bytes() / 8
-            {
+            let take = |room: u64, value| room.checked_sub(length(&value));
+            if is_streamed && row.values().try_fold(Allowance::limit_bytes() / 8, take).is_none() {
                 return Err(Allowance::exceeded());
             }
             Rows::write(&mut self.rows, row.values());

@@ -274,20 +274,4 @@ impl<'s> ClassView<'s> {
     pub(crate) fn ordered(&self, position: usize) -> Entries<'s> {
         self.reader.entries_of(self.table(), position)
     }
-
-    /// See [`Reader::stamp`].
-    pub(crate) fn stamp(&self, position: usize) -> [u64; 2] {
-        self.reader.stamp(self.table(), position)
-    }
-
-    /// See [`Reader::each_newer`].
-    pub(crate) fn each_newer(
-        &self,
-        position: usize,
-        stamp: [u64; 2],
-        range: (&[u8], Option<&[u8]>),
-        visit: &mut dyn FnMut(u32) -> bool,
-    ) -> bool {
-        self.reader.each_newer((self.table(), position), stamp, range, visit)
-    }
 }

@@ -9,7 +9,7 @@
 
 mod each;
 mod elements;
-mod newer;
+mod skip;
 mod suffix;
 
 use std::ops::Bound;
@@ -298,6 +298,9 @@ impl<'t> Cursor<'t> {
                     let is_there = seek_back(&mut entries, &entry.0, entry.1, false);
                     self.arrive_in_snapshot(entries, is_there, Way::Back)
                 }
+                None if self.may_be_renumbered(&entry) => {
+                    self.backward(Bound::Excluded(self.present_entry(&entry).unwrap_or(entry)))
+                }
                 None => self.backward(Bound::Excluded(entry)),
             },
             At::End => self.last(),
@@ -331,10 +334,8 @@ impl<'t> Cursor<'t> {
         };
         let here = Bound::Included(&*entry.0);
         self.transaction.note_range(self.class, self.index, &entry.0, here);
-        if self.may_be_renumbered(&entry) {
-            return self
-                .present_entry(&entry)
-                .map(|_| self.transaction.at_record(self.class, entry.1));
+        if self.transaction.dictionary().key_suffix(self.index).is_some() {
+            return self.with_declared_parts(&entry);
         }
         let found = self.first_from(Bound::Included(entry.clone()))?;
         (found == entry).then(|| self.transaction.at_record(self.class, entry.1))

@@ -132,6 +132,23 @@ impl<'s> Entries<'s> {
         ControlFlow::Continue(())
     }
 
+    /// Moves over at most so many entries whose keys are less than `high`, and returns their
+    /// number. If there are fewer, it is past the range or nowhere.
+    pub fn skip(&mut self, high: Option<&[u8]>, most: u64) -> u64 {
+        self.forget(false);
+        let mut left = most;
+        while left > 0 && self.cursor.step(high.is_none()) {
+            let positions = self.cursor.rest_of_leaf(high);
+            let count = left.min(positions.len() as u64);
+            if count == 0 {
+                break;
+            }
+            self.cursor.stand_at(positions.start + count as usize - 1);
+            left -= count;
+        }
+        most - left
+    }
+
     #[inline(always)]
     fn bundled_record(&mut self) -> (u64, Stored<'s>) {
         let id = self.cursor.value().expect("an entry that is nowhere has no record");

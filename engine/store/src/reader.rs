@@ -295,26 +295,6 @@ impl<'s> Reader<'s> {
         Entries::new(self.segment, cursor, index, &self.tables[table].records)
     }
 
-    /// The state of an ordered index, for [`Reader::each_newer`]. The seed tells regions apart.
-    pub fn stamp(&self, table: usize, position: usize) -> [u64; 2] {
-        [self.seed, self.index(table, position).tree.birth(self.segment)]
-    }
-
-    /// Visits the ids of the entries from `low` up to before `high` that an earlier version of the
-    /// index lacked, and of their neighbours. Returns false as soon as `visit` does, and if the
-    /// stamp is of another region.
-    pub fn each_newer(
-        &self,
-        (table, position): (usize, usize),
-        [seed, birth]: [u64; 2],
-        range: (&[u8], Option<&[u8]>),
-        visit: &mut dyn FnMut(u32) -> bool,
-    ) -> bool {
-        let index = self.index(table, position);
-        assert!(index.shape.is_ordered, "an index by hash has no ranges");
-        seed == self.seed && index.tree.each_newer(self.segment, birth, range, visit)
-    }
-
     /// True if the records of a table stand in the order of this index.
     pub fn is_clustered_by(&self, table: usize, position: usize) -> bool {
         self.index(table, position).clusters.is_some()

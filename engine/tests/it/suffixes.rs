@@ -70,7 +70,11 @@ fn equal_values_are_in_the_order_of_the_key_which_only_sql_may_name() {
         assert_eq!(handles(waiting(&tx)), [first, second, third]);
         assert!(waiting(&tx).prefix(&key).is_err() && tx.find_record("Job", "i", &key).is_err());
         assert_eq!(handles(waiting(&tx).with_suffix().prefix(&key).unwrap()), [second]);
+        let mut cursor = waiting(&tx);
+        assert_eq!(cursor.skip(2), 2);
         tx.update_fields(second, &[("id", (-1).into())]).unwrap();
+        assert_eq!(cursor.current().unwrap().0, second);
+        drop(cursor);
         assert_eq!(tx.find_record("Job", "i", &key[..1]).unwrap().unwrap().0, second);
         tx.commit().unwrap();
         db.check().unwrap();
@@ -95,6 +99,18 @@ fn a_claim_meets_only_the_jobs_before_its_own() {
             assert!(conflicts(&db, last, || add(&db, (key != "autoid").then_some(14), WAITING, 6)));
         }
     }
+}
+
+#[test]
+fn a_step_back_among_new_records_is_the_same_after_they_get_their_numbers() {
+    let db = open("autoid", "tree<state> i then id");
+    let mut connection = db.connect().unwrap();
+    let tx = connection.begin(Access::ReadWrite, Isolation::Snapshot).unwrap();
+    let [first, _, third] = [(); 3].map(|()| put(&tx, None, WAITING, 0));
+    let mut cursor = waiting(&tx);
+    cursor.skip(2);
+    tx.autoid(third).unwrap();
+    assert_eq!(cursor.prev().unwrap().0, first);
 }
 
 #[test]
@@ -142,7 +158,8 @@ fn no_range_misses_a_phantom() {
             let (is_backward, more) = (random.one_in(2), random.below(3));
             let read = |tx: &Transaction<'_>| {
                 let [low, high] = bounds.each_ref().map(|it| it.as_ref().map(|key| &key[..]));
-                let mut cursor = waiting(tx).with_suffix().range(low, high).unwrap();
+                let all = tx.cursor("Job", "i").unwrap();
+                let mut cursor = all.with_suffix().range(low, high).unwrap();
                 let mut rows = vec![if is_backward { cursor.last() } else { cursor.first() }];
                 rows.extend(
                     (0..more).map(|_| if is_backward { cursor.prev() } else { cursor.next() }),

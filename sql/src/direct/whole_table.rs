@@ -4,22 +4,22 @@
 use quorate::schema::Type;
 use quorate::{Handle, Record};
 
-use super::{Direct, Work};
+use super::{Direct, Work, shown};
 use crate::memory::{GATHERED_ROW_BYTES, Meter, length};
 use crate::series::{Series, Values};
 use crate::tables::TableColumn;
 use crate::walk::filter::Key;
-use crate::walk::ordered::key;
 use crate::{Batch, Error, Session, SqlValue};
 
 impl Session {
     /// All rows of the current query, which has given none yet; none if SQLite must run it.
     pub(crate) fn read_whole_table(&self) -> Result<Option<Batch>, Error> {
-        let Some(direct @ Direct { table, work: Work::SelectAll(columns) }) =
+        let Some(direct @ Direct { table, work: Work::Query(query), .. }) =
             &self.cache.current().kept.direct
         else {
             return Ok(None);
         };
+        let Some(columns) = &query.whole_columns() else { return Ok(None) };
         let open = self.context.use_open()?;
         let (transaction, class) = (open.transaction(), table.class());
         // A new row may have to take its autoid.
@@ -31,12 +31,11 @@ impl Session {
         let (mut rows, mut meter) = (0, Meter::default());
         let push = |(_, record): (Handle, Record<'_>)| {
             self.context.interrupt.at_step(rows)?;
-            let mut bytes = row_bytes;
             for (series, at) in all.iter_mut().zip(columns) {
-                bytes += direct.put(&record, *at, series, rows);
+                meter.add(direct.put(&record, *at, series, rows))?;
             }
             rows += 1;
-            meter.add(bytes)
+            meter.add(row_bytes)
         };
         // In the order that the planner would choose.
         match table.numbered() {
@@ -68,14 +67,15 @@ impl Direct {
     #[inline(always)]
     fn put(&self, record: &Record<'_>, at: usize, series: &mut Series, row: usize) -> u64 {
         let column = &self.table.columns[at];
-        let whole = || if let Key::Whole(it) = key(column, record) { Some(it) } else { None };
+        let whole = || if let Key::Whole(it) = Key::read(column, record) { Some(it) } else { None };
         let (is_null, bytes) = match &mut series.values {
             Values::Integers(all) | Values::DateTimes(all) => {
                 (push(all, whole().map(|it| it as i64)), 0)
             }
             Values::Dates(all) => (push(all, whole().map(|it| it as i32)), 0),
             Values::Reals(all) => {
-                let real = if let Key::Real(it) = key(column, record) { Some(it) } else { None };
+                let real =
+                    if let Key::Real(it) = Key::read(column, record) { Some(it) } else { None };
                 (push(all, real), 0)
             }
             Values::Texts { text, ends } => {
@@ -85,7 +85,7 @@ impl Direct {
                 (own.is_none(), own.map_or(0, str::len) as u64)
             }
             Values::Others(all) => {
-                all.push(self.column(record, at).into_owned());
+                all.push(shown(&self.table, record, at).into_owned());
                 (false, length(&all[row]))
             }
         };

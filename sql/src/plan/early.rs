@@ -8,7 +8,7 @@
 //! the rival with the conditions wins if it ends before the query does. So the query reads few rows
 //! if either index would.
 
-use super::{Access, Choice, Condition, Filter, IndexAccess, Operator, Request};
+use super::{Access, Choice, Condition, Filter, IndexAccess, Operator, Request, order};
 use crate::tables::Table;
 use crate::walk::filter::Key;
 use crate::walk::ordered::can_compare;
@@ -23,6 +23,8 @@ pub(crate) struct Ordered {
     pub(crate) rival: Option<Rival>,
     /// How many arguments both indexes take together.
     pub(crate) arguments: usize,
+    /// The warning for a slow run, with the index that it is about.
+    pub(crate) remedy: Option<(usize, String)>,
 }
 
 /// The index for the conditions.
@@ -31,13 +33,6 @@ pub(crate) struct Rival {
     pub(crate) index: IndexAccess,
     /// The positions of its arguments among those of the plan.
     pub(crate) arguments: Vec<usize>,
-}
-
-/// What an index does for the order of a query.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Given {
-    pub(super) terms: usize,
-    pub(super) is_backward: bool,
 }
 
 /// The plan that stops early, if there is one. `choices` are weighed.
@@ -74,7 +69,9 @@ pub(super) fn choose(
         None => None,
     };
     let arguments = choice.arguments.len();
-    choice.plan.access = Access::Ordered(Ordered { index, terms: given.terms, rival, arguments });
+    let remedy = order::remedy(table, (&index, rival.as_ref().map(|it| &it.index)), request);
+    choice.plan.access =
+        Access::Ordered(Ordered { index, terms: given.terms, rival, arguments, remedy });
     choice.plan.order.clone_from(&request.order);
     Some(choice)
 }
@@ -118,6 +115,7 @@ impl Choice {
         };
         let last = &table.columns[parts[access.equal.len()].0];
         self.plan.is_distinct = !self.plan.order.is_empty()
+            && !order::has_list(table, parts, &access.equal)
             && can_compare(last)
             && !last.is_real()
             && used.iter().all(|column| parts.iter().any(|part| part.0 == *column));

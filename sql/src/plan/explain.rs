@@ -96,7 +96,7 @@ impl IndexAccess {
     fn describe(&self, table: &Table) -> String {
         let index = &table.indexes[self.index];
         let condition = |(at, operator): (usize, &Operator)| {
-            let name = &table.columns[index.parts[at.min(self.equal.len())].0].name;
+            let name = &table.columns[index.key[at.min(self.equal.len())].0].name;
             match operator {
                 Operator::NotNull => format!("{name}>NULL"),
                 _ => format!("{name}{}?", operator.sign()),

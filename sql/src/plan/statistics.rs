@@ -61,6 +61,7 @@ pub(crate) struct Planning {
     pub(crate) wide_keys: WideColumns,
     pub(crate) has_group_by: bool,
     pub(crate) has_join: bool,
+    pub(crate) has_or: bool,
     /// It says `LIMIT`. SQLite tells of that only in some queries on one table.
     has_limit: bool,
     /// The columns whose `min` or `max` the statement takes.
@@ -87,7 +88,16 @@ impl Planning {
         let has_limit = tokens.iter().any(|token| token.is("LIMIT"));
         let extremes = (0..tokens.len()).filter_map(|at| extreme_of(&tokens[at..])).collect();
         let has_join = has_join(tokens);
-        Planning { has_group_by, has_join, has_limit, extremes, compared, ..Planning::default() }
+        let has_or = tokens.iter().any(|token| token.is("OR"));
+        Planning {
+            has_group_by,
+            has_join,
+            has_or,
+            has_limit,
+            extremes,
+            compared,
+            ..Planning::default()
+        }
     }
 
     /// True if SQLite may want only the first rows in this order.
@@ -264,10 +274,13 @@ impl Session {
     }
 
     fn plan_again(&mut self, sql: &str) -> Result<(), Error> {
-        let prepared = self.compile_and_plan(sql).inspect_err(|_| self.leave())?;
+        let mut prepared = self.compile_and_plan(sql).inspect_err(|_| self.leave())?;
+        let open = self.context.open.borrow();
+        self.recognise(sql, &mut prepared, open.as_ref().map(|open| open.transaction()));
         let current = self.cache.current_mut();
         (current.action, current.assumptions) = (prepared.action, prepared.assumptions);
         current.wide_keys = prepared.wide_keys;
+        current.kept.direct = prepared.kept.direct;
         Ok(())
     }
 

@@ -43,10 +43,12 @@ impl Columns<'_> {
             let has_twin = keys.folded.contains(&at) && !keys.elements.contains(&at);
             (if has_twin { self.twin(column) } else { column }, index.parts[at].descending)
         };
-        let parts = columns.into_iter().enumerate().map(part).collect();
+        let parts: Vec<_> = columns.into_iter().enumerate().map(part).collect();
+        let suffix = self.dictionary.key_suffix(index).map(|field| (self.at(&[field]), false));
+        let key = parts.iter().copied().chain(suffix).collect();
         let lookup = database.lookup(&self.class.name, &index.name).map_err(|why| why.to_string());
         let (is_tree, is_unique) = (index.kind == IndexKind::Tree, index.unique);
-        TableIndex { name, lookup, is_tree, is_unique, parts, keys }
+        TableIndex { name, lookup, is_tree, is_unique, parts, key, keys, is_reported: false.into() }
     }
 
     /// Lets `MATCH` work on the vectors that no index has.

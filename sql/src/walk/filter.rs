@@ -49,7 +49,7 @@ impl<'a> Key<'a> {
         let (view, field) = (record.view(), column.path[0]);
         let key = match column.ty {
             Type::Signed(_) => view.signed(field).map(Key::whole),
-            Type::Unsigned(_) => view.unsigned(field).map(Key::whole),
+            Type::Unsigned(_) | Type::Autoid => view.unsigned(field).map(Key::whole),
             Type::Boolean => view.boolean(field).map(Key::whole),
             Type::Time => view.time_ns(field).map(Key::whole),
             Type::DateTime => view.datetime_ns(field).map(Key::whole),
@@ -87,7 +87,7 @@ impl<'a> Key<'a> {
     }
 
     #[inline]
-    pub(super) fn order(self, other: Key<'_>) -> Ordering {
+    pub(crate) fn order(self, other: Key<'_>) -> Ordering {
         self.partial_cmp(&other).unwrap_or(Ordering::Equal)
     }
 }
@@ -103,6 +103,8 @@ pub(crate) enum Check {
     /// These two are sorted.
     AmongWholes(Vec<i128>),
     OneOf(Vec<Value>),
+    /// Any other value but NULL.
+    Not(Box<Check>),
     /// The text starts with the first piece and has the others in turn, in any case of A to Z.
     Pieces(Vec<String>),
 }
@@ -122,23 +124,12 @@ impl Check {
             Operator::Is if argument.value() == SqlValue::Null => Some(Check::Null),
             Operator::Equal | Operator::Is => match bounds::equal(dictionary, ty, argument) {
                 Equal::None => Some(nothing),
-                Equal::One(value) => Some(match Key::of(&value) {
-                    Key::Whole(number) => Check::Wholes(number, number),
-                    Key::Real(number) => Check::Reals(number, number),
-                    _ => Check::OneOf(vec![value]),
-                }),
+                Equal::One(value) => Some(Check::equal(value)),
                 Equal::Unknown => None,
             },
             Operator::In => {
                 let equal = |item: Argument<'_>| bounds::equal(dictionary, ty, item);
-                bounds::listed(equal, argument, LIST_ITEMS_MAX)?.map(|mut all| {
-                    all.sort_by(|a, b| Key::of(a).order(Key::of(b)));
-                    let wholes = all.iter().map(|value| match Key::of(value) {
-                        Key::Whole(number) => Some(number),
-                        _ => None,
-                    });
-                    wholes.collect::<Option<_>>().map_or(Check::OneOf(all), Check::AmongWholes)
-                })
+                bounds::listed(equal, argument, LIST_ITEMS_MAX)?.map(Check::among)
             }
             Operator::Above { .. } | Operator::Below { .. } => {
                 let mut span = Span::ALL;
@@ -155,7 +146,24 @@ impl Check {
         })
     }
 
-    fn within(span: Span) -> Check {
+    pub(crate) fn equal(value: Value) -> Check {
+        match Key::of(&value) {
+            Key::Whole(number) => Check::Wholes(number, number),
+            Key::Real(number) => Check::Reals(number, number),
+            _ => Check::OneOf(vec![value]),
+        }
+    }
+
+    pub(crate) fn among(mut all: Vec<Value>) -> Check {
+        all.sort_by(|a, b| Key::of(a).order(Key::of(b)));
+        let wholes = all.iter().map(|value| match Key::of(value) {
+            Key::Whole(number) => Some(number),
+            _ => None,
+        });
+        wholes.collect::<Option<_>>().map_or(Check::OneOf(all), Check::AmongWholes)
+    }
+
+    pub(crate) fn within(span: Span) -> Check {
         use Bound::{Excluded, Included, Unbounded};
         match (span.low.as_ref().map(Key::of), span.high.as_ref().map(Key::of)) {
             (Included(Key::Whole(low)), Unbounded) => Check::Wholes(low, i128::MAX),
@@ -218,6 +226,7 @@ impl Check {
     fn passes_slowly(&self, key: Key<'_>) -> bool {
         match (key, self) {
             (Key::Null, check) => matches!(check, Check::Null),
+            (_, Check::Not(other)) => !other.passes(key),
             (_, Check::Between(Span { low, high })) => {
                 (low.as_ref().map(Key::of), high.as_ref().map(Key::of)).contains(&key)
             }

@@ -1,24 +1,25 @@
 //! The rows of the plans that stop early: see `plan::early`.
 
+use std::cell::Cell;
 use std::cmp::Ordering;
 use std::ops::Bound;
 use std::rc::Rc;
 
 use foldhash::HashSet;
 use quorate::schema::Type;
-use quorate::{Access, Handle, Isolation, Record, Value};
+use quorate::{Access, Handle, Isolation, Value};
 use smallvec::SmallVec;
 
 use super::filter::{Check, Key};
-use super::frontier::Scout;
 use super::pile::Pile;
 use super::site::{Site, passes};
-use super::{Found, Hits, Reading, Search, Source, read};
+use super::{Found, Hits, Reading, Search, Source};
+use crate::Error;
 use crate::bounds::Span;
-use crate::plan::{IndexAccess, Ordered, Plan};
+use crate::context::Context;
+use crate::plan::{self, IndexAccess, Ordered, Plan};
 use crate::sqlite::Argument;
 use crate::tables::{Table, TableColumn};
-use crate::{Error, SqlValue};
 
 /// The rival reads so many rows first. Most conditions find fewer.
 const HEAD_START: usize = 32;
@@ -31,6 +32,9 @@ const CERTIFIED_HEAD_START: usize = 256;
 const LONG_RACE: usize = 1024;
 const LONG_PACE: usize = 16;
 
+/// A query is slow if it holds back so many rows to find their order.
+const SLOW_ROWS: usize = 4096;
+
 /// A new search costs about as much as reading so many rows.
 const DUPLICATES_MAX: usize = 8;
 
@@ -41,18 +45,7 @@ pub(crate) fn can_compare(column: &TableColumn) -> bool {
         && column.twin_of.is_none()
 }
 
-#[inline(always)]
-pub(crate) fn key<'r>(column: &TableColumn, record: &'r Record<'_>) -> Key<'r> {
-    if Key::fits(column) {
-        return Key::read(column, record);
-    }
-    match read(column, record) {
-        SqlValue::Integer(autoid) => Key::Whole(autoid.into()),
-        _ => Key::Null,
-    }
-}
-
-pub(super) fn compare(
+pub(crate) fn compare(
     table: &Table,
     order: &[(usize, bool)],
     a: &Found<'_>,
@@ -60,7 +53,7 @@ pub(super) fn compare(
 ) -> Ordering {
     for (column, is_descending) in order {
         let column = &table.columns[*column];
-        match key(column, &a.1).order(key(column, &b.1)) {
+        match Key::read(column, &a.1).order(Key::read(column, &b.1)) {
             Ordering::Equal => {}
             order if *is_descending => return order.reverse(),
             order => return order,
@@ -76,19 +69,19 @@ struct InOrder<'t> {
     plan: Rc<Plan>,
     checks: Vec<(usize, Check)>,
     /// The rows in the order of the first `terms`; none at their end, or if the rival has won.
-    index: Option<Source<'t>>,
+    index: Option<Hits<'t>>,
     terms: usize,
     /// The newest rows of `index`, which are equal in these terms.
     ties: Vec<Found<'t>>,
     /// The rows that come next.
     ready: Pile<'t>,
     race: Option<Race<'t>>,
-    /// Until it has found the first row of the rival in the order.
-    scout: Option<Scout<'t>>,
+    /// The session's place for a warning.
+    warning: Rc<Cell<Option<String>>>,
 }
 
 struct Race<'t> {
-    rival: Source<'t>,
+    rival: Hits<'t>,
     rows_read: usize,
     /// Those of its rows that pass the checks.
     gathered: Vec<Found<'t>>,
@@ -106,19 +99,26 @@ impl<'t> InOrder<'t> {
                 let given: HashSet<Handle> = race.given.iter().copied().collect();
                 race.gathered.retain(|row| !given.contains(&row.0));
                 self.ready.refill(&mut race.gathered);
-                self.scout.take().inspect(|scout| scout.end(&self.table));
                 (self.index, self.race, self.terms) = (None, None, 0);
                 return true;
             };
             race.rows_read += 1;
-            if let Some(scout) = &mut self.scout {
-                scout.see_rival(&self.table, &row);
-            }
             if passes(&self.checks, &self.table, &row.1) {
                 race.gathered.push(row);
             }
         }
+        if race.rows_read >= SLOW_ROWS + 2 * LONG_PACE * race.given.len() {
+            self.advise();
+        }
         false
+    }
+
+    fn advise(&self) {
+        if let plan::Access::Ordered(Ordered { remedy: Some((index, why)), .. }) = &self.plan.access
+            && !self.table.indexes[*index].is_reported.replace(true)
+        {
+            self.warning.set(Some(format!("the query is slow, because {why}")));
+        }
     }
 
     fn give(&mut self, row: Found<'t>) -> Found<'t> {
@@ -145,7 +145,6 @@ impl<'t> Iterator for InOrder<'t> {
                 self.ready.refill(&mut self.ties);
                 continue;
             };
-            self.scout.take_if(|scout| scout.see_in_order(&self.table, &row));
             let leading = &self.plan.order[..self.terms];
             let differs = |last| compare(&self.table, leading, last, &row).is_ne();
             if self.ties.last().is_some_and(differs) {
@@ -158,7 +157,52 @@ impl<'t> Iterator for InOrder<'t> {
                 return Some(self.give(row));
             }
             self.ties.push(row);
+            if self.ties.len() == SLOW_ROWS {
+                self.advise();
+            }
         }
+    }
+}
+
+impl<'t> Reading<'t> {
+    /// The rows of a plan that stops early. `index` is not asked if the rival has few rows.
+    pub(crate) fn in_order<E>(
+        &self,
+        context: &Context,
+        (plan, access): (&Rc<Plan>, &Ordered),
+        checks: &[(usize, Check)],
+        rival: Option<Hits<'t>>,
+        index: impl FnOnce() -> Result<Hits<'t>, E>,
+    ) -> Result<Hits<'t>, E> {
+        let mut rows = InOrder {
+            table: Rc::clone(&self.table),
+            plan: Rc::clone(plan),
+            checks: Vec::new(),
+            index: None,
+            terms: 0,
+            ties: Vec::new(),
+            ready: Pile::default(),
+            race: None,
+            warning: Rc::clone(&context.warning),
+        };
+        if let Some(mut rival) = rival {
+            let is_certified = self.transaction.isolation() == Isolation::Serializable
+                && self.transaction.access() == Access::ReadWrite;
+            let head_start = if is_certified { CERTIFIED_HEAD_START } else { HEAD_START };
+            let mut gathered = Vec::with_capacity(HEAD_START);
+            gathered.extend(rival.by_ref().take(head_start));
+            let rows_read = gathered.len();
+            gathered.retain(|row| passes(checks, &self.table, &row.1));
+            if rows_read < head_start {
+                rows.ready = Pile::of(gathered);
+                return Ok(Hits::Many(Box::new(rows)));
+            }
+            rows.race = Some(Race { rival, rows_read, gathered, given: Vec::new() });
+        }
+        rows.index = Some(index()?);
+        rows.checks = checks.to_vec();
+        rows.terms = access.terms;
+        Ok(Hits::Many(Box::new(rows)))
     }
 }
 
@@ -170,56 +214,20 @@ impl<'t> Search<'_, 't> {
         access: &Ordered,
         site: Option<&Site<'t>>,
     ) -> Result<Hits<'t>, Error> {
-        let mut rows = InOrder {
-            table: Rc::clone(self.table),
-            plan: Rc::clone(self.plan),
-            checks: Vec::new(),
-            index: None,
-            terms: 0,
-            ties: Vec::new(),
-            ready: Pile::default(),
-            race: None,
-            scout: None,
-        };
-        let checks = site.map_or(&[][..], Site::checks);
-        if let Some(rival) = &access.rival {
+        let rival = access.rival.as_ref().map(|rival| {
             let arguments: SmallVec<[Argument<'_>; 4]> =
                 rival.arguments.iter().map(|at| self.arguments[*at]).collect();
-            let search = Search { arguments: &arguments, is_ordered: false, ..*self };
-            let mut source = search.by_parts(&rival.index)?.into_source();
-            let is_certified = self.transaction.isolation() == Isolation::Serializable
-                && self.transaction.access() == Access::ReadWrite;
-            let indexes = [&access.index, &rival.index];
-            let known = self.scout(indexes, &arguments, true);
-            let head_start = match known {
-                Some(_) => 0,
-                None if is_certified => CERTIFIED_HEAD_START,
-                None => HEAD_START,
-            };
-            let mut gathered = Vec::with_capacity(head_start.min(HEAD_START));
-            gathered.extend(source.by_ref().take(head_start));
-            let rows_read = gathered.len();
-            if rows_read == head_start
-                && let Some((mut scout, span)) =
-                    known.or_else(|| self.scout(indexes, &arguments, false))
-            {
-                gathered.iter().for_each(|row| scout.see_rival(self.table, row));
-                rows.scout = Some(scout);
-                rows.index = Some(self.reading().range(&access.index, &[], &span)?);
-            }
-            gathered.retain(|row| passes(checks, self.table, &row.1));
-            if rows_read < head_start {
-                rows.ready = Pile::of(gathered);
-                return Ok(Hits::Many(Box::new(rows)));
-            }
-            rows.race = Some(Race { rival: source, rows_read, gathered, given: Vec::new() });
-        }
-        if rows.index.is_none() {
-            rows.index = Some(self.by_parts(&access.index)?.into_source());
-        }
-        rows.checks = checks.to_vec();
-        rows.terms = access.terms;
-        Ok(Hits::Many(Box::new(rows)))
+            Search { arguments: &arguments, is_ordered: false, ..*self }.by_parts(&rival.index)
+        });
+        let checks = site.map_or(&[][..], Site::checks);
+        let index = || self.by_parts(&access.index);
+        self.reading().in_order(
+            self.context,
+            (self.plan, access),
+            checks,
+            rival.transpose()?,
+            index,
+        )
     }
 
     /// The rows of a range, without most of those that repeat the part behind `prefix`.

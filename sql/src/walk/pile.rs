@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 
 use super::Found;
 use super::filter::Key;
-use super::ordered::{compare, key};
+use super::ordered::compare;
 use crate::tables::Table;
 
 /// So many rows are sorted at first. Each further round sorts `GROWTH` times as many as are taken.
@@ -56,7 +56,7 @@ impl<'t> Pile<'t> {
         let Pile { rows, places, sorted, .. } = self;
         if places.is_empty() {
             let (column, is_descending) = (&table.columns[order[0].0], order[0].1);
-            let ranks = rows.iter().map(|row| rank(key(column, &row.1)));
+            let ranks = rows.iter().map(|row| rank(Key::read(column, &row.1)));
             places.extend(ranks.map(|rank| if is_descending { -rank } else { rank }).zip(0..));
         }
         let by_order = |(a, at): &(i128, usize), (b, other): &(i128, usize)| -> Ordering {

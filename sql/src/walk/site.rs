@@ -184,7 +184,7 @@ fn put_time(text: &[u8], key: &mut Vec<u8>) {
 
 /// Each check has its column.
 #[inline(always)]
-pub(super) fn passes(checks: &[(usize, Check)], table: &Table, record: &Record<'_>) -> bool {
+pub(crate) fn passes(checks: &[(usize, Check)], table: &Table, record: &Record<'_>) -> bool {
     for (column, check) in checks.iter().rev() {
         if !check.passes(Key::read(&table.columns[*column], record)) {
             return false;

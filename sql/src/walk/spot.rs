@@ -7,6 +7,7 @@ use quorate::schema::{ClassDef, FieldId, Offsets, Type};
 use quorate::{Dictionary, Record};
 
 use super::filter::Key;
+use crate::SqlValue;
 
 /// The place of a column of one of the types that `CREATE TABLE` commonly makes.
 #[derive(Clone, Copy)]
@@ -24,6 +25,7 @@ pub(crate) enum Form {
     Integer,
     Real,
     Date,
+    DateTime,
     Text { header_bytes: u32, start_at: Option<u32> },
 }
 
@@ -35,6 +37,7 @@ impl Spot {
             Type::Signed(8) => (Form::Integer, offsets.fixed?),
             Type::Double => (Form::Real, offsets.fixed?),
             Type::Date => (Form::Date, offsets.fixed?),
+            Type::DateTime => (Form::DateTime, offsets.fixed?),
             Type::Char(_) | Type::String => {
                 let header_bytes = dictionary.layout(class.id).header_bytes() as u32;
                 (Form::Text { header_bytes, start_at: offsets.start }, offsets.end?)
@@ -46,6 +49,16 @@ impl Spot {
         Some(Spot { form, at: at as usize, null_at, null_mask })
     }
 
+    /// The value, if SQL has it as a number.
+    #[inline(always)]
+    pub(crate) fn number(&self, record: &Record<'_>) -> Option<SqlValue<'static>> {
+        match matches!(self.form, Form::Integer | Form::Real).then(|| self.read(record))? {
+            Key::Whole(number) => Some(SqlValue::Integer(number as i64)),
+            Key::Real(number) => Some(SqlValue::Real(number)),
+            _ => None,
+        }
+    }
+
     #[inline(always)]
     pub(crate) fn read<'a>(&self, record: &'a Record<'_>) -> Key<'a> {
         let image = record.in_snapshot().unwrap_or_else(|| record.view().image());
@@ -53,7 +66,9 @@ impl Spot {
             return Key::Null;
         }
         match self.form {
-            Form::Integer => Key::Whole(i64::from_le_bytes(bytes(image, self.at)).into()),
+            Form::Integer | Form::DateTime => {
+                Key::Whole(i64::from_le_bytes(bytes(image, self.at)).into())
+            }
             Form::Real => Key::real(f64::from_le_bytes(bytes(image, self.at))),
             Form::Date => Key::Whole(i32::from_le_bytes(bytes(image, self.at)).into()),
             Form::Text { header_bytes, start_at } => {

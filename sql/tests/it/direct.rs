@@ -37,10 +37,18 @@ fn direct_statements_answer_as_those_that_sqlite_runs() {
         "UPDATE @t SET n = u + 1, n = ? WHERE k = 1",
         "DELETE FROM @t WHERE s = '1' AND u = ?",
         "UPDATE @t SET d = d + 1, n = n - ?",
+        "SELECT ?, * FROM @t x ORDER BY 2 DESC",
+        "SELECT k FROM @t ORDER BY k LIMIT ?1 OFFSET ?1",
+        "DELETE FROM @t WHERE k = (SELECT max(k) FROM t WHERE k < ?) RETURNING *",
+        "UPDATE @t SET f = ? WHERE k IN (SELECT k FROM t ORDER BY s LIMIT 1) RETURNING f, m",
+        "UPDATE @t SET n = 0 WHERE k = (SELECT k FROM t x WHERE t.k = ? ORDER BY k LIMIT 1)",
     ]
     .map(String::from)
     .to_vec();
     for c in "k s n u w d f m day yes e b v".split(' ') {
+        for condition in ["= ?", "!= ?", "<= ?"] {
+            statements.push(format!("SELECT count(*), min(k) FROM @t WHERE {c} {condition}"));
+        }
         let sets = ["?".to_owned(), format!("{c} + ?"), format!("{c} - ?")];
         for rows in ["WHERE k = 1", ""] {
             statements.extend(sets.iter().map(|set| format!("UPDATE @t SET {c} = {set} {rows}")));
@@ -63,6 +71,42 @@ fn direct_statements_answer_as_those_that_sqlite_runs() {
     }
     ask(&mut both[0].0, "CREATE TEMP VIEW t AS SELECT k, 9 AS n FROM main.t");
     assert_eq!(ask(&mut both[0].0, "SELECT n FROM t WHERE k = 1"), "9");
+}
+
+#[test]
+fn common_queries_run_without_the_machine_and_pass_over_rows_unread() {
+    let s = &mut session("");
+    let script = "CREATE TABLE t (id INTEGER PRIMARY KEY, n INT, at DATETIME);
+        CREATE INDEX by_n ON t (n);
+        WITH s(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM s LIMIT 20000)
+        INSERT INTO t SELECT i, nullif(i % 7, 0), datetime(i, 'unixepoch') FROM s";
+    s.execute_script(script).unwrap();
+    for sql in [
+        "SELECT * FROM @t ORDER BY id LIMIT 2 OFFSET 16384",
+        "SELECT t.* FROM @t ORDER BY t.id DESC LIMIT 19999, 2",
+        "SELECT id FROM @t WHERE n = 3 ORDER BY id DESC LIMIT 2 OFFSET 2857",
+        "SELECT id FROM @t WHERE n = 3 ORDER BY id LIMIT 2 OFFSET 2856",
+        "SELECT id FROM @t WHERE n IN (5, 2, 9) AND at >= '1970-01' ORDER BY id LIMIT 4",
+        "SELECT id FROM @t WHERE (n, id) > (2, 19990) ORDER BY n, id LIMIT 4",
+        "SELECT count(*) FROM @t WHERE n < 7",
+        "SELECT count(*) AS c FROM (SELECT id FROM @t WHERE n IS NULL) AS anon",
+        "SELECT EXISTS (SELECT 1 FROM @t WHERE n > 5) AS anon",
+        "SELECT min(n) FROM @t",
+    ] {
+        let before = s.rows_read();
+        let rows = s.query(&sql.replace('@', ""), ()).unwrap();
+        assert!(rows.session().is_running_directly(), "{sql}");
+        let answer = rows.into_vec().unwrap();
+        assert!(s.rows_read() - before <= 6, "{sql}");
+        let rows = s.query(&sql.replace('@', "main."), ()).unwrap();
+        assert!(!rows.session().is_running_directly(), "{sql}");
+        assert_eq!(answer, rows.into_vec().unwrap(), "{sql}");
+    }
+    s.set_interrupt_check(|| true);
+    for rest in ["WHERE n > 0", "WHERE at IS NULL"] {
+        let error = failure(s, &format!("SELECT count(*) FROM t {rest}"));
+        assert_eq!(error.kind(), ErrorKind::Interrupted);
+    }
 }
 
 #[test]

@@ -64,14 +64,18 @@ fn an_index_finds_what_a_scan_finds_for_a_partial_date() {
     for whole in ["2023-12-31 06:00", "2024-01-01T1", "2024-02-30 1", "2023-13-00", "2024-02-29~"] {
         for text in (3..=whole.len()).map(|end| &whole[..end]) {
             for (column, sign) in [("at", ">"), ("at", "<="), ("day", ">="), ("day", "<")] {
-                let query = |prefix| {
-                    format!("SELECT count(*) FROM t WHERE {prefix}{column} {sign} '{text}'")
+                // Behind `IS 1`, SQLite compares each row itself.
+                let query = |(prefix, end)| {
+                    format!("SELECT count(*) FROM t WHERE ({prefix}{column} {sign} '{text}') {end}")
                 };
-                let mut answer = |prefix| {
-                    let is_valid = s.execute(&query(prefix), ()).is_ok();
-                    is_valid.then(|| ask(s, &query(prefix)))
+                let mut answer = |form| {
+                    let is_valid = s.execute(&query(form), ()).is_ok();
+                    is_valid.then(|| ask(s, &query(form)))
                 };
-                assert_eq!(answer(""), answer("plain_"), "{}", query(""));
+                let expected = answer(("plain_", "IS 1"));
+                for form in [("", ""), ("", "AND 1"), ("plain_", "AND 1")] {
+                    assert_eq!(answer(form), expected, "{}", query(form));
+                }
             }
         }
     }

@@ -13,6 +13,7 @@ CREATE TABLE item (id INTEGER PRIMARY KEY, order_id INTEGER NOT NULL, product_id
 CREATE TABLE job (
   id INTEGER PRIMARY KEY, kind TEXT NOT NULL, state TEXT NOT NULL, phase TEXT NOT NULL, priority INTEGER NOT NULL,
   run_at DATETIME NOT NULL);
+CREATE TABLE task (id INTEGER PRIMARY KEY, state TEXT, priority INTEGER, taken REAL);
 CREATE TEMP VIEW n AS WITH RECURSIVE s(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM s WHERE i < {rows}) SELECT i FROM s;
 INSERT INTO customer SELECT i, 'c' || i || '@example.org', 'Customer ' || i, '+43 ' || (1000 + i), char(65 + i % 26, 84)
   FROM n LIMIT {rows} / 10;
@@ -27,6 +28,9 @@ INSERT INTO item SELECT i, 1 + i / 4, 1 + i * 7919 % ({rows} / 100), 1 + i % 5 F
 INSERT INTO job SELECT id, 'mail', state, state, id % 3, datetime(1577836800 + id, 'unixepoch')
   FROM (SELECT id, CASE WHEN id > {rows} - 100 THEN 'new' WHEN id > {rows} * 0.9 THEN 'waiting' ELSE 'done' END AS state
     FROM (SELECT 1 + i * 7919 % {rows} AS id FROM n));
+-- The first half is done.
+INSERT INTO task SELECT id, CASE WHEN id <= {rows} / 2 THEN 'done' WHEN id % 100 = 0 THEN 'retry' ELSE 'new' END, id % 3,
+  iif(id <= {rows} / 2, id, NULL) FROM (SELECT 1 + i * 7919 % {rows} AS id FROM n);
 CREATE INDEX customer_phone ON customer (phone);
 CREATE INDEX customer_country ON customer (country);
 CREATE INDEX orders_customer_id ON orders (customer_id);
@@ -40,10 +44,13 @@ CREATE INDEX item_product_id ON item (product_id);
 CREATE INDEX job_state ON job (state);
 CREATE INDEX job_phase ON job (phase, id);
 CREATE INDEX job_run_at ON job (run_at);
+CREATE INDEX task_state ON task (state);
+CREATE INDEX task_priority ON task (priority);
+CREATE INDEX task_taken ON task (taken);
 ANALYZE;
 
 -- name: the next job of a queue
--- reads: 210
+-- reads: 1
 -- values: 'new'
 SELECT job.id, job.kind FROM job WHERE job.state = ? ORDER BY job.id LIMIT 1
 
@@ -53,12 +60,12 @@ SELECT job.id, job.kind FROM job WHERE job.state = ? ORDER BY job.id LIMIT 1
 SELECT job.id, job.kind FROM job WHERE job.state = ? ORDER BY job.id LIMIT 1
 
 -- name: the next job, of a full queue
--- reads: 40
+-- reads: 1
 -- values: 'done'
 SELECT job.id, job.kind FROM job WHERE job.state = ? ORDER BY job.id LIMIT 1
 
 -- name: the next job, of a backlog behind finished ones
--- reads: {rows} / 5
+-- reads: 1
 -- values: 'waiting'
 SELECT job.id, job.kind FROM job WHERE job.state = ? ORDER BY job.id LIMIT 1
 
@@ -66,6 +73,26 @@ SELECT job.id, job.kind FROM job WHERE job.state = ? ORDER BY job.id LIMIT 1
 -- reads: 1
 -- values: 'waiting'
 SELECT job.id, job.kind FROM job WHERE job.phase = ? ORDER BY job.id LIMIT 1
+
+-- name: the next task of a state
+-- reads: 1
+SELECT id FROM task WHERE state = 'new' ORDER BY id LIMIT 1
+
+-- name: the next task that is not taken
+-- reads: 1
+SELECT id FROM task WHERE taken IS NULL ORDER BY id LIMIT 1
+
+-- name: the next task of two states
+-- reads: 2
+SELECT id FROM task WHERE state IN ('new', 'retry') ORDER BY id LIMIT 1
+
+-- name: the next task by priority
+-- reads: 1
+SELECT id FROM task ORDER BY priority, id LIMIT 1
+
+-- name: the first page of tasks
+-- reads: 20
+SELECT id FROM task WHERE state = 'new' AND id > 0 ORDER BY id LIMIT 20
 
 -- name: jobs that are due
 -- reads: 210
@@ -88,7 +115,7 @@ SELECT "orders"."id", "orders"."customer_id", "orders"."status", "orders"."total
 ORDER BY "orders"."created_at" DESC, "orders"."id" DESC LIMIT 20
 
 -- name: the newest orders of a customer
--- reads: 10
+-- reads: 5
 -- values: 77
 SELECT "orders"."id", "orders"."customer_id", "orders"."status", "orders"."total" FROM "orders"
 WHERE "orders"."customer_id" = ? ORDER BY "orders"."id" DESC LIMIT 5
@@ -100,13 +127,13 @@ SELECT "orders"."id", "orders"."customer_id", "orders"."status", "orders"."total
 WHERE "orders"."customer_id" = ? ORDER BY "orders"."created_at" DESC LIMIT 5
 
 -- name: the newest orders of a common status
--- reads: 90
+-- reads: 20
 -- values: 'shipped'
 SELECT "orders"."id", "orders"."customer_id", "orders"."status", "orders"."total" FROM "orders"
 WHERE "orders"."status" = ? ORDER BY "orders"."id" DESC LIMIT 20
 
 -- name: the newest orders of two statuses
--- reads: 90
+-- reads: 21
 -- values: 'paid', 'shipped'
 SELECT "orders"."id", "orders"."customer_id", "orders"."status", "orders"."total" FROM "orders"
 WHERE "orders"."status" IN (?, ?) ORDER BY "orders"."id" DESC LIMIT 20
@@ -123,7 +150,7 @@ SELECT "orders"."id", "orders"."customer_id", "orders"."status", "orders"."total
 WHERE "orders"."id" > ? ORDER BY "orders"."id" ASC LIMIT 20
 
 -- name: a page by key, of one status
--- reads: 450
+-- reads: 20
 -- values: 'paid', {rows} / 2
 SELECT "orders"."id", "orders"."customer_id", "orders"."status", "orders"."total" FROM "orders"
 WHERE "orders"."status" = ? AND "orders"."id" > ? ORDER BY "orders"."id" ASC LIMIT 20
@@ -145,7 +172,7 @@ WHERE "orders"."created_at" < ? ORDER BY "orders"."created_at" DESC, "orders"."i
 SELECT "orders"."id", "orders"."customer_id", "orders"."status", "orders"."total" FROM "orders" ORDER BY "orders"."id" ASC LIMIT 20 OFFSET 40
 
 -- name: a late page by offset
--- reads: 5020
+-- reads: 20
 -- values: 20, 5000
 SELECT orders.id, orders.total FROM orders ORDER BY orders.id LIMIT ? OFFSET ?
 
@@ -171,7 +198,7 @@ SELECT min(orders.total) AS min_1 FROM orders
 SELECT MAX("orders"."created_at") AS "created_at__max" FROM "orders" WHERE "orders"."customer_id" = ?
 
 -- name: the greatest key of a status
--- reads: 60
+-- reads: 1
 -- values: 'paid'
 SELECT max(orders.id) AS max_1 FROM orders WHERE orders.status = ?
 
@@ -276,7 +303,7 @@ SELECT COUNT(*) AS "__count" FROM "orders"
 SELECT COUNT(*) AS "__count" FROM "orders" WHERE "orders"."customer_id" = ?
 
 -- name: the first orders that are not shipped
--- reads: 250
+-- reads: 10
 SELECT "orders"."id" FROM "orders" WHERE "orders"."shipped_at" IS NULL ORDER BY "orders"."id" ASC LIMIT 10
 
 -- name: the newest orders with their customers

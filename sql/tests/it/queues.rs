@@ -1,10 +1,10 @@
-//! A session finds the first row of a long backlog without reading the backlog again.
+//! A session finds the first row of a long backlog without reading the backlog.
 
 use proptest::prelude::*;
 use quorate::{Access, Isolation};
 use quorate_sql::{ErrorKind, Session};
 
-use crate::support::{ask, failure, lines, session};
+use crate::support::{ask, failure, lines, session, warnings};
 
 const NEXT: &str = "SELECT id FROM job WHERE state = 'new' ORDER BY id LIMIT 1";
 
@@ -35,7 +35,7 @@ fn emptying_a_queue_reads_few_rows_for_each_job() {
         let before = s.rows_read();
         assert_eq!(ask(s, NEXT), job.to_string());
         assert_eq!(ask(s, &claim), job.to_string());
-        assert!(s.rows_read() - before < 400, "{} rows", s.rows_read() - before);
+        assert!(s.rows_read() - before <= 3, "{} rows", s.rows_read() - before);
     }
 }
 
@@ -80,6 +80,132 @@ fn a_serializable_transaction_conflicts_with_a_new_first_row() {
         } else {
             ask(s, "COMMIT");
         }
+    }
+}
+
+/// Each finds job 1001 first, and would find an appended job last.
+const FORMS: &[&str] = &[
+    "state = 'waiting for a worker' ORDER BY id",
+    "state = 'waiting for a worker' AND id > 0 ORDER BY id",
+    "state IN ('waiting for a worker', 'retry') ORDER BY id",
+    "state = 'retry' OR state = 'waiting for a worker' ORDER BY id",
+    "taken IS NULL ORDER BY id",
+    "since IS NULL ORDER BY id",
+    "priority >= 0 ORDER BY priority, id",
+];
+const APPEND: &str = "INSERT INTO job (state, priority) VALUES ('waiting for a worker', 0)";
+
+fn backlog(key: &str) -> Session {
+    let mut s = session("");
+    let script = format!(
+        "CREATE TABLE job (id {key}, state TEXT, taken INT, since REAL, priority INT, note TEXT);
+         CREATE INDEX by_state ON job (state);
+         CREATE INDEX by_taken ON job (taken);
+         CREATE INDEX by_since ON job (since);
+         CREATE INDEX by_priority ON job (priority);
+         WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 2000)
+         INSERT INTO job SELECT NULL, iif(i > 1000, 'waiting for a worker', 'done'),
+           iif(i > 1000, NULL, i), iif(i > 1000, NULL, i), i <= 1000, '' FROM n;"
+    );
+    s.execute_script(&script).unwrap();
+    s
+}
+
+#[test]
+fn a_claim_reads_few_rows_and_conflicts_only_with_an_earlier_job() {
+    let revive = "UPDATE job SET state = 'waiting for a worker', taken = NULL, since = NULL, \
+                  priority = 0 WHERE id = 7";
+    let finish = "UPDATE job SET state = 'done', taken = 7, since = 7, priority = 1 WHERE id = 7";
+    // The name of a schema leaves a query to SQLite's machine.
+    let both = FORMS.iter().flat_map(|form| [("job", *form), ("main.job", *form)]);
+    let either = ("job", "taken IS NULL OR state = 'retry' AND priority < 5 ORDER BY id");
+    for key in ["INTEGER PRIMARY KEY", "INTEGER PRIMARY KEY AUTOINCREMENT"] {
+        let other = &mut backlog(key);
+        for (table, form) in both.clone().chain([either]) {
+            let next = format!("SELECT id FROM {table} WHERE {form} LIMIT 1");
+            let claim = format!("UPDATE job SET note = 'mine' WHERE id = ({next}) RETURNING id");
+            for (change, conflicts) in [(APPEND, false), (revive, true)] {
+                let s = &mut Session::new(other.database()).unwrap();
+                ask(s, "BEGIN IMMEDIATE");
+                assert_eq!(ask(s, &claim), "1001", "{key}: {next}");
+                assert!(s.rows_read() <= 3, "{key}: {next} read {} rows", s.rows_read());
+                ask(other, change);
+                let lost = s.execute("COMMIT", ()).err().map(|error| error.kind());
+                assert_eq!(lost, conflicts.then_some(ErrorKind::Conflict), "{key}: {next}");
+            }
+            ask(other, finish);
+        }
+    }
+}
+
+#[test]
+fn a_read_by_autoid_conflicts_with_an_insert_only_if_it_reaches_the_new_number() {
+    for (rest, conflicts) in [
+        ("WHERE id = 2", false),
+        ("ORDER BY id LIMIT 2", false),
+        ("WHERE id = 3", true),
+        ("WHERE id <= 3", true),
+        ("ORDER BY id LIMIT 3", true),
+        ("ORDER BY id DESC LIMIT 1", true),
+    ] {
+        let s = &mut session("");
+        let script = format!(
+            "CREATE TABLE job (id INTEGER PRIMARY KEY AUTOINCREMENT, n INT);
+             INSERT INTO job (n) VALUES (0), (0);
+             BEGIN IMMEDIATE; SELECT id FROM job {rest}; UPDATE job SET n = 1 WHERE id = 1"
+        );
+        s.execute_script(&script).unwrap();
+        let other = &mut Session::new(s.database()).unwrap();
+        assert_eq!(ask(other, "INSERT INTO job (n) VALUES (0) RETURNING id"), "3");
+        assert_eq!(s.execute("COMMIT", ()).is_err(), conflicts, "{rest}");
+    }
+}
+
+#[test]
+fn a_slow_query_on_an_index_without_the_key_warns_once_with_the_remedy() {
+    let s = &mut session(
+        "class job { int8 id; string state; unique tree<id> primary_key; tree<state> by_state; };",
+    );
+    let numbers = "WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 10000)";
+    ask(s, &format!("{numbers} INSERT INTO job SELECT i, iif(i > 5000, 'new', 'done') FROM n"));
+    let mut remedy = String::new();
+    for slow in [NEXT, "SELECT id FROM main.job WHERE state > 'e' ORDER BY state, id LIMIT 1"] {
+        let s = &mut Session::new(s.database()).unwrap();
+        let told = warnings(s);
+        ask(s, "SELECT id FROM job WHERE state = 'done' ORDER BY id LIMIT 5000");
+        assert_eq!(told.try_iter().count(), 0);
+        assert_eq!([ask(s, slow), ask(s, slow)], ["5001", "5001"]);
+        let [warning] = &Vec::from_iter(told.try_iter())[..] else { panic!("{slow}") };
+        remedy = warning.split_once("Run ").unwrap().1.to_owned();
+    }
+    ask(s, &remedy);
+    let before = s.rows_read();
+    assert_eq!((ask(s, NEXT), s.rows_read() - before), ("5001".into(), 1));
+}
+
+#[test]
+fn a_slow_query_between_two_indexes_names_the_index_for_both() {
+    let s = &mut queue(10_000);
+    let told = warnings(s);
+    ask(s, "SELECT id FROM job WHERE state = 'new' ORDER BY at LIMIT 1");
+    assert!(told.try_recv().unwrap().ends_with(r#"("state", "at")"#));
+}
+
+#[test]
+fn nan_holds_up_no_range_of_a_merge() {
+    let s = &mut session("class t { int8 k; nullable double r; tree<k, r> by_both; };");
+    let mut connection = s.database().connect().unwrap();
+    let tx = connection.begin(Access::ReadWrite, Isolation::Snapshot).unwrap();
+    for (k, r) in [(1, f64::NAN), (1, 9.0), (2, 1.0)] {
+        tx.insert_values("t", &[("k", k.into()), ("r", r.into())]).unwrap();
+    }
+    tx.commit().unwrap();
+    for sql in [
+        "SELECT max(r) FROM t WHERE k IN (1, 2)",
+        "SELECT r FROM main.t WHERE k IN (1, 2) AND r > 0 ORDER BY r DESC LIMIT 1",
+        "SELECT r FROM t WHERE k = 1 AND r > 0 OR k = 2 AND r > 0 ORDER BY r DESC LIMIT 1",
+    ] {
+        assert_eq!(ask(s, sql), "9.0", "{sql}");
     }
 }
 

@@ -9,6 +9,7 @@
 
 mod dice;
 mod kinds;
+mod plain;
 mod queries;
 mod shortcuts;
 mod tables;
@@ -71,21 +72,27 @@ fn run_limited(seed: u64, is_shown: bool, types: &[&'static kinds::Kind], dice: 
     for step in 0..2 * STATEMENTS {
         let is_late = step >= 3 * STATEMENTS / 2;
         if step == STATEMENTS {
-            pair.control("BEGIN");
+            pair.control(dice.pick::<&str>(&["BEGIN", "BEGIN IMMEDIATE"]));
         } else if step == 3 * STATEMENTS / 2 {
             pair.fill_loose(dice);
         }
         let (id, column) = (dice.below(table.rows.len()), dice.pick(&table.fields()[1..]).quoted());
-        let sql = match dice.below(12) {
+        let sql = match dice.below(20) {
             0 => format!("DELETE FROM a WHERE id = {id}"),
             1 => format!(
                 "UPDATE a SET {column} = (SELECT {column} FROM a ORDER BY id LIMIT 1) \
                  WHERE id = {id}"
             ),
+            2 => author.claim(table),
+            3..12 => author.plain(table),
             _ => author.limited(table),
         };
         if is_late || !sql.contains("FROM x") {
             pair.both(&sql);
+        }
+        // The name of a schema leaves a query to SQLite's machine.
+        if !is_late && sql.contains("FROM a p") && !sql.contains("FROM x") {
+            pair.both(&sql.replace("FROM a p", "FROM main.a p"));
         }
     }
 }

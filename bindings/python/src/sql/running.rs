@@ -101,7 +101,7 @@ pub(super) fn run(
     let is_brief = matches!(shape.kind, Kind::Begin { .. })
         || given.names.is_none() && session.is_brief(&given.values);
     if is_brief {
-        let outcome = watched.execute(None, statement, given, shape.inserts, None);
+        let outcome = watched.execute(None, statement, given, shape.inserts, *most);
         return outcome.map_err(|error| (error, *statement)).or_raise(py);
     }
     let (inner, is_inside) = (session.database(), session.in_transaction());

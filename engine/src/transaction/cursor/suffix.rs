@@ -37,6 +37,18 @@ impl<'t> Cursor<'t> {
         self.first()
     }
 
+    /// The record of an entry, unless it is gone or more than its suffix has changed.
+    pub(super) fn with_declared_parts(
+        &self,
+        (key, record): &EntryKey,
+    ) -> Option<(Handle, Record<'t>)> {
+        let (transaction, dictionary) = (self.transaction, self.transaction.dictionary());
+        transaction.first_record(self.class, Bound::Included(*record)).filter(|it| it == record)?;
+        let found = transaction.at_record(self.class, *record);
+        let now = keys::key_of(dictionary, self.index, found.1.image()).bytes;
+        now.starts_with(dictionary.split_key(self.index, key).0).then_some(found)
+    }
+
     /// True if the entry ends with a pending autoid, and the transaction has given out numbers.
     #[inline]
     pub(super) fn may_be_renumbered(&self, (key, record): &EntryKey) -> bool {

@@ -14,7 +14,6 @@
 
 mod bulk;
 mod cursor;
-mod newer;
 mod node;
 mod share;
 

@@ -159,11 +159,6 @@ impl Node {
     }
 
     #[inline]
-    pub(super) fn birth(&self) -> u64 {
-        self.birth
-    }
-
-    #[inline]
     pub(super) fn count(&self) -> usize {
         usize::from(self.count).min(ENTRIES_MAX)
     }

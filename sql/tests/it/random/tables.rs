@@ -156,7 +156,12 @@ impl Table {
                 (0, Key::Numbered) => "primary_key".to_owned(),
                 _ => format!("i{at}"),
             };
-            text += &format!("  {unique}{sort}<{parts}> {name};\n");
+            let may_end_with_key = index.is_tree
+                && !index.is_unique
+                && self.key != Key::None
+                && index.parts.iter().all(|part| part.0 != 0);
+            let end = if may_end_with_key && at != 2 { " then id" } else { "" };
+            text += &format!("  {unique}{sort}<{parts}> {name}{end};\n");
         }
         text + "};\n"
     }

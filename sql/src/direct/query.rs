@@ -1,0 +1,154 @@
+//! A query on one table, run without SQLite's machine.
+//!
+//! ```text
+//!   arm OR arm ...  ->  merge in order  ->  OFFSET, LIMIT  ->  columns, or count, min and max
+//! ```
+//!
+//! An arm is a list of comparisons with values, joined by `AND`. The planner of the virtual tables
+//! chooses its index, and their code reads that. But nothing checks a row again here, so a value
+//! must be one that its column can hold. For any other, SQLite runs the query.
+
+mod arm;
+mod comparison;
+mod run;
+
+use std::cell::RefCell;
+use std::rc::Rc;
+
+use quorate::Transaction;
+use quorate::schema::Type;
+
+use super::Term;
+use crate::SqlValue;
+use crate::plan::{Operator, Planning, Request, Survey};
+use crate::tables::Table;
+use arm::Arm;
+pub(super) use comparison::Comparison;
+pub(super) use run::Run;
+pub(crate) use run::Running;
+
+/// A query is brief if it reads no more rows than this.
+const BRIEF_ROWS: u64 = 64;
+
+/// A query as its text has it.
+pub(super) struct Select {
+    pub(super) table: Rc<Table>,
+    pub(super) output: Output,
+    /// The arms of its condition; one empty arm without `WHERE`.
+    pub(super) arms: Vec<Vec<Comparison>>,
+    /// Columns, each with true if descending.
+    pub(super) order: Vec<(usize, bool)>,
+    pub(super) limit: Option<Term>,
+    pub(super) offset: Option<Term>,
+}
+
+pub(super) enum Output {
+    Rows(Vec<Field>),
+    /// One row, made of those that the limit leaves.
+    Aggregates(Vec<Aggregate>),
+}
+
+pub(super) enum Field {
+    Column(usize),
+    Constant(Term),
+}
+
+impl Field {
+    pub(super) fn column(&self) -> Option<usize> {
+        if let Field::Column(at) = self { Some(*at) } else { None }
+    }
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Aggregate {
+    CountAll,
+    /// Counts the values of a column that are not NULL.
+    Count(usize),
+    /// `min` of a column, or with true `max`.
+    Extreme(usize, bool),
+}
+
+/// A query with its plan.
+pub(super) struct Query {
+    pub(super) table: Rc<Table>,
+    output: Output,
+    arms: Vec<Arm>,
+    order: Vec<(usize, bool)>,
+    limit: Option<Term>,
+    offset: Option<Term>,
+}
+
+impl Select {
+    /// None if SQLite has the better means.
+    pub(super) fn plan(
+        mut self,
+        transaction: Option<&Transaction<'_>>,
+        planning: &RefCell<Planning>,
+    ) -> Option<Rc<Query>> {
+        self.ask_for_first_row();
+        let Select { table, output, arms, order, limit, offset } = self;
+        let survey = Survey { table: &table, transaction, planning };
+        let may_stop_early = limit.is_some() && !order.is_empty();
+        let plan = |comparisons: &Vec<Comparison>| {
+            let request = Request { order: order.clone(), may_stop_early, ..Request::default() };
+            let arm = Arm::new(&survey, comparisons.clone(), request)?;
+            // Otherwise several arms would read the same rows, where one scan would do.
+            let is_own = |it: &Comparison| arms.iter().any(|other| !other.contains(it));
+            let is_narrow = arms.len() == 1 || !order.is_empty() && arm.searched().any(is_own);
+            // SQLite's sorter counts towards the limit of memory.
+            (is_narrow && (!arm.needs_sort || limit.is_some())).then_some(arm)
+        };
+        let arms = arms.iter().map(plan).collect::<Option<_>>()?;
+        Some(Rc::new(Query { table, output, arms, order, limit, offset }))
+    }
+
+    /// A lone `min` or `max` is in the first row of an order, which an index may give.
+    fn ask_for_first_row(&mut self) {
+        let Output::Aggregates(all) = &self.output else { return };
+        let [Aggregate::Extreme(column, is_greatest)] = all[..] else { return };
+        (self.order, self.limit) = (vec![(column, is_greatest)], Some(Term::ONE));
+        if self.table.columns[column].may_read_null() {
+            let has_value = Comparison { column, operator: Operator::NotNull, terms: Vec::new() };
+            self.arms.iter_mut().for_each(|arm| arm.push(has_value.clone()));
+        }
+    }
+}
+
+impl Query {
+    /// The columns of a query that gives all rows of its table as they are.
+    #[inline]
+    pub(super) fn whole_columns(&self) -> Option<Vec<usize>> {
+        let Output::Rows(fields) = &self.output else { return None };
+        self.has_all_rows().then(|| fields.iter().map(Field::column).collect())?
+    }
+
+    /// True if it reads only a few rows with these values, whatever the data is.
+    pub(super) fn is_brief(&self, values: &[SqlValue<'_>]) -> bool {
+        let Some((offset, limit)) = self.window(values) else { return false };
+        let is_short =
+            offset.saturating_add(limit) <= BRIEF_ROWS && (limit == 1 || !self.gives_blobs());
+        self.arms.iter().all(|arm| arm.is_brief(&self.table, is_short, values))
+    }
+
+    fn gives_blobs(&self) -> bool {
+        let Output::Rows(fields) = &self.output else { return false };
+        let mut columns = fields.iter().filter_map(Field::column).map(|at| &self.table.columns[at]);
+        columns.any(|it| it.is_json() || matches!(it.ty, Type::Blob | Type::Binary(_)))
+    }
+
+    fn has_all_rows(&self) -> bool {
+        self.limit.is_none() && self.order.is_empty() && self.arms[0].comparisons.is_empty()
+    }
+
+    /// How many rows are passed over, and how many are then given at most.
+    #[inline]
+    fn window(&self, values: &[SqlValue<'_>]) -> Option<(u64, u64)> {
+        let number = |term: &Option<Term>, absent: u64| match term.as_ref().map(|it| it.of(values))
+        {
+            None => Some(absent),
+            Some(SqlValue::Integer(number)) => Some(u64::try_from(*number).unwrap_or(absent)),
+            Some(_) => None,
+        };
+        Some((number(&self.offset, 0)?, number(&self.limit, u64::MAX)?))
+    }
+}

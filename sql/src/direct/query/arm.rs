@@ -1,0 +1,130 @@
+//! One arm of a query's condition: its plan, and the search by that.
+
+use std::rc::Rc;
+
+use super::{BRIEF_ROWS, Comparison};
+use crate::SqlValue;
+use crate::context::Context;
+use crate::plan::{self, Access, IndexAccess, Plan, Request, Survey};
+use crate::tables::Table;
+use crate::walk::Hits;
+use crate::walk::filter::Check;
+use crate::walk::ranges::{Reading, Selection};
+
+pub(super) type Checks = Vec<(usize, Check)>;
+
+pub(super) struct Arm {
+    pub(super) comparisons: Vec<Comparison>,
+    plan: Rc<Plan>,
+    /// The positions of the comparisons that are the arguments of the plan's access.
+    arguments: Vec<usize>,
+    /// The positions of those that the access leaves to checks.
+    checked: Vec<usize>,
+    is_point: bool,
+    /// The query has an order that the plan does not give.
+    pub(super) needs_sort: bool,
+}
+
+impl Arm {
+    /// None if the best index has keys that are not the values of its columns.
+    pub(super) fn new(
+        survey: &Survey<'_>,
+        comparisons: Vec<Comparison>,
+        mut request: Request,
+    ) -> Option<Arm> {
+        let table = &**survey.table;
+        let conditions = comparisons.iter().zip(0..).filter_map(|(it, at)| it.condition(table, at));
+        request.conditions = conditions.collect();
+        let choice = plan::choose(survey, &request);
+        let access = &choice.plan.access;
+        let is_plain = |access: &IndexAccess| table.indexes[access.index].keys.folded.is_empty();
+        let has_rival = match access {
+            Access::Scan => false,
+            Access::Index(index) if is_plain(index) => false,
+            Access::Ordered(both)
+                if is_plain(&both.index) && both.rival.iter().all(|it| is_plain(&it.index)) =>
+            {
+                both.rival.is_some()
+            }
+            _ => return None,
+        };
+        let arguments =
+            Vec::from_iter(choice.arguments[..access.arguments()].iter().map(|it| it.0));
+        let needs_check = |at: &usize| has_rival || !arguments.contains(at);
+        Some(Arm {
+            checked: (0..comparisons.len()).filter(needs_check).collect(),
+            comparisons,
+            arguments,
+            is_point: choice.is_point,
+            needs_sort: choice.plan.order != request.order && !choice.is_point,
+            plan: Rc::new(choice.plan),
+        })
+    }
+
+    /// The comparisons that an index serves.
+    pub(super) fn searched(&self) -> impl Iterator<Item = &Comparison> {
+        self.arguments.iter().map(|at| &self.comparisons[*at])
+    }
+
+    /// True if the rows that fail its checks come in order too.
+    pub(super) fn keeps_order_of_all(&self) -> bool {
+        !matches!(&self.plan.access, Access::Ordered(it) if it.terms < self.plan.order.len())
+    }
+
+    /// True if it reads few rows. `is_short` says that the query takes only a few.
+    pub(super) fn is_brief(&self, table: &Table, is_short: bool, values: &[SqlValue<'_>]) -> bool {
+        let Access::Index(access) = &self.plan.access else { return false };
+        let gives_each = self.checked.is_empty() && !self.needs_sort && !access.may_meet_nan(table);
+        let fits = |it: &Comparison| it.terms.len() as u64 <= BRIEF_ROWS && it.fits(table, values);
+        (self.is_point || is_short && gives_each) && self.comparisons.iter().all(fits)
+    }
+
+    /// The checks for the rows of its search, or with `is_whole` for any row.
+    #[inline]
+    pub(super) fn checks(
+        &self,
+        table: &Table,
+        values: &[SqlValue<'_>],
+        is_whole: bool,
+    ) -> Option<Checks> {
+        let mut checks = Checks::new();
+        for (at, comparison) in self.comparisons.iter().enumerate() {
+            if is_whole || self.checked.contains(&at) {
+                checks.push((comparison.column, comparison.check(table, values)?));
+            }
+        }
+        Some(checks)
+    }
+
+    /// The rows that may pass. None leaves the query, and any error, to SQLite.
+    #[inline]
+    pub(super) fn search<'t>(
+        &self,
+        (context, reading): (&Context, &Reading<'t>),
+        values: &[SqlValue<'_>],
+        checks: &Checks,
+    ) -> Option<Hits<'t>> {
+        let by_index = |access: &IndexAccess, moved: Option<&[usize]>| {
+            let mut selection = Selection::all();
+            for at in 0..access.equal.len() + access.limits.len() {
+                let comparison = &self.comparisons[self.arguments[moved.map_or(at, |to| to[at])]];
+                if !comparison.narrow(&reading.table, values, &mut selection)? {
+                    return Some(Hits::Point(None));
+                }
+            }
+            reading.select(access, &mut selection, moved.is_none().then_some(&self.plan)).ok()
+        };
+        match &self.plan.access {
+            Access::Index(access) => by_index(access, None),
+            Access::Ordered(both) => {
+                let rival = match &both.rival {
+                    Some(rival) => Some(by_index(&rival.index, Some(&rival.arguments))?),
+                    None => None,
+                };
+                let index = || by_index(&both.index, None).ok_or(());
+                reading.in_order(context, (&self.plan, both), checks, rival, index).ok()
+            }
+            _ => reading.scan().ok().map(Hits::Many),
+        }
+    }
+}
