@@ -34,6 +34,30 @@ def add(con: dbapi.Connection, text: str) -> None:
     con.execute("INSERT INTO note (text) VALUES (?)", [text])
 
 
+@pytest.mark.parametrize(
+    "last",
+    [
+        "SELECT * FROM note",
+        "DELETE FROM note",
+        "PRAGMA freshness = linearizable",
+        "CREATE TEMP VIEW note AS SELECT 'b' AS text",
+    ],
+)
+def test_a_new_connection_has_nothing_of_a_closed_one(con: dbapi.Connection, last: str) -> None:
+    freshness = con.execute("PRAGMA freshness").fetchall()
+    closed = dbapi.connect(con.database)
+    add(closed, "a")
+    closed.commit()
+    closed.execute(last)
+    closed.close()
+    con.database.sql("UPDATE note SET text = 'c'")
+    new = dbapi.connect(con.database)
+    assert new.execute("PRAGMA freshness").fetchall() == freshness
+    query = "SELECT text, changes(), total_changes(), last_insert_rowid() FROM note"
+    assert new.execute(query).fetchall() == [("c", 0, 0, 0)]
+    new.close()
+
+
 def test_a_cursor_fetches_and_describes(con: dbapi.Connection) -> None:
     assert (dbapi.apilevel, dbapi.threadsafety, dbapi.paramstyle) == ("2.0", 1, "qmark")
     cursor = con.cursor()

@@ -41,12 +41,18 @@ use crate::transaction::Transaction;
 /// How many sessions a pool keeps: as many as `quorate.aio` runs at once.
 const IDLE_MAX: usize = 32;
 
+/// How many sessions of closed connections are kept.
+const SPARE_MAX: usize = 4;
+
 /// The sessions of one database. No Python runs under these locks.
 #[derive(Default)]
 pub(crate) struct Sessions {
     #[allow(clippy::vec_box, reason = "a session is large, and moves twice for each statement")]
     idle: Mutex<Vec<Box<Watched>>>,
     held: Mutex<Vec<Weak<Mutex<Held>>>>,
+    /// For new connections. Making a session takes as long as a hundred short queries.
+    #[allow(clippy::vec_box, reason = "as above")]
+    spare: Mutex<Vec<Box<Watched>>>,
 }
 
 impl Sessions {
@@ -59,7 +65,19 @@ impl Sessions {
             let session = place.lock().session.take();
             drop(session);
         }
-        drop(taken);
+        // Last, because a connection could give its session until now.
+        let spare = std::mem::take(&mut *self.spare.lock());
+        drop((taken, spare));
+    }
+
+    /// Takes the session of a connection that closes without writes, if another can use it.
+    fn keep_spare(&self, place: &mut Option<Box<Watched>>) {
+        if place.as_mut().is_some_and(|watched| watched.session.renew()) {
+            let mut spare = self.spare.lock();
+            if spare.len() < SPARE_MAX {
+                spare.extend(place.take());
+            }
+        }
     }
 
     /// Lends the place of a session. The caller's token keeps the node alive, so no drop waits.

@@ -64,7 +64,8 @@ impl SqlSession {
     #[new]
     fn new(py: Python<'_>, database: Py<Database>, streams: bool) -> PyResult<SqlSession> {
         let token = database.get().take(py)?;
-        let held = Arc::<Mutex<Held>>::default();
+        let session = database.get().sessions.spare.lock().pop();
+        let held = Arc::new(Mutex::new(Held { session, ..Held::default() }));
         {
             let mut all = database.get().sessions.held.lock();
             all.retain(|place| place.strong_count() > 0);
@@ -197,7 +198,12 @@ impl SqlSession {
     fn close(&self, py: Python<'_>) -> PyResult<()> {
         let process = self.database.get().process;
         if process.is_this() {
-            let taken = std::mem::take(&mut *self.lock(py)?);
+            let mut held = self.lock(py)?;
+            if held.is_idle || !held.is_inside() {
+                self.database.get().sessions.keep_spare(&mut held.session);
+            }
+            let taken = std::mem::take(&mut *held);
+            drop(held);
             let_go(taken, process);
         }
         self.is_closed.store(true, Ordering::Relaxed);
