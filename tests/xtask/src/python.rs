@@ -40,8 +40,8 @@ pub(crate) const PIP_INSTALL: &[&str] = &["install", "--quiet", "--no-compile"];
 
 /// The programs of `benches/` that `bench NAME` runs.
 const BENCHES: &[&str] = &[
-    "claims", "clients", "commits", "compare", "everyday", "frames", "objects", "oltp", "recipes",
-    "sql", "tpch", "updates", "website",
+    "claims", "clients", "commits", "compare", "everyday", "frames", "objects", "oltp", "queues",
+    "recipes", "sql", "tpch", "updates", "website",
 ];
 
 /// Runs the tests: with `shipped` on the package as users have it, with `newest` under other
