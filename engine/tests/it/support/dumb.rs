@@ -204,7 +204,7 @@ pub(crate) struct State {
     pub(crate) rows: BTreeMap<u64, (u64, Row)>,
     free: Vec<u64>,
     used_ids: u64,
-    used_numbers: u64,
+    pub(super) used_numbers: u64,
 }
 
 /// A read that a serializable transaction depends on.

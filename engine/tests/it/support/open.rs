@@ -7,12 +7,14 @@ use quorate_engine::{Error, Handle, Record, Transaction};
 use quorate_kit::Random;
 use quorate_schema::{Reference, Value};
 
-use super::dumb::{Added, Addition, INDEXES, Read, Row, State, View, place, sorted, view};
+use super::dumb::{Added, Addition, INDEXES, Index, Read, Row, State, View, place, sorted, view};
 
 /// An open transaction, with its view, reads and writes in the model.
 pub(super) struct Open {
     pub(super) tx: Transaction<'static>,
     pub(super) snapshot: usize,
+    /// The greatest that was given out in its snapshot.
+    pub(super) last_autoid: u64,
     pub(super) serializable: bool,
     /// Its view when it began.
     pub(super) begun: View,
@@ -83,6 +85,12 @@ impl Open {
         } else {
             self.note(Read::Record(handle.id));
         }
+    }
+
+    /// True if a read that ends so far behind `end` may meet a key that only a commit completes.
+    fn meets_late_keys(&self, index: &Index, end: &[Value], beyond: u64) -> bool {
+        let is_given = |n: u64| n.saturating_add(beyond) <= self.last_autoid;
+        index.late && !matches!(end, [Value::Unsigned(n)] if is_given(*n))
     }
 
     fn has(&self, handle: Handle) -> bool {
@@ -262,7 +270,7 @@ impl Open {
             let (low, high) = (Bound::Included(key.clone()), Bound::Included(key.clone()));
             self.note(Read::Range(number, low, high));
         }
-        if index.late {
+        if self.meets_late_keys(index, &key, 0) {
             self.note(Read::Membership);
         }
         let rows = sorted(&self.view, index);
@@ -271,7 +279,7 @@ impl Open {
     }
 
     /// The key of some row, seen or not.
-    fn random_key(&self, random: &mut Random, index: &super::dumb::Index) -> Vec<Value> {
+    fn random_key(&self, random: &mut Random, index: &Index) -> Vec<Value> {
         let rows: Vec<&Row> = self.view.values().map(|(_, row)| row).collect();
         let mut row = if rows.is_empty() || random.one_in(2) {
             self.random_row(random)
@@ -324,6 +332,12 @@ impl Open {
             }
         }
         drop(cursor);
+        let meets_late_keys = match (rows.get(steps.len() - 1), &high) {
+            (Some((_, last)), _) if !backward => self.meets_late_keys(index, &last.key(index), 0),
+            (_, Bound::Included(end)) => self.meets_late_keys(index, end, 1),
+            (_, Bound::Excluded(end)) => self.meets_late_keys(index, end, 0),
+            (_, Bound::Unbounded) => index.late,
+        };
         for (position, found) in steps.iter().enumerate() {
             let expected = rows.get(position).cloned();
             match (&expected, backward) {
@@ -340,12 +354,12 @@ impl Open {
         if index.ordered {
             self.note(Read::Range(number, low, high));
         }
-        if index.late || !index.ordered {
+        if meets_late_keys || !index.ordered {
             self.note(Read::Membership);
         }
     }
 
-    fn random_bound(&self, random: &mut Random, index: &super::dumb::Index) -> Bound<Vec<Value>> {
+    fn random_bound(&self, random: &mut Random, index: &Index) -> Bound<Vec<Value>> {
         let mut key = self.random_key(random, index);
         if key.len() > 1 && random.one_in(2) {
             key.pop();

@@ -110,8 +110,18 @@ impl World {
         let added = Added::new();
         let reads = Vec::new();
         let begun = view.clone();
-        self.open[slot] =
-            Some(Open { tx, snapshot, serializable, begun, view, touched, added, targets, reads });
+        self.open[slot] = Some(Open {
+            tx,
+            snapshot,
+            last_autoid: self.states[snapshot].used_numbers,
+            serializable,
+            begun,
+            view,
+            touched,
+            added,
+            targets,
+            reads,
+        });
     }
 
     fn operate(&mut self, slot: usize) {
