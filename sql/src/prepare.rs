@@ -14,7 +14,7 @@ use crate::pragmas::{self, Pragma};
 use crate::shape::{self, Control, Reader, hazards};
 use crate::sqlite::Statement;
 use crate::tokens::Token;
-use crate::{Column, Error, Session, expiry, quote_name};
+use crate::{Column, Error, Session, expiry};
 
 /// The statements that a session keeps compiled, and the bytes of their texts.
 const CACHED_STATEMENTS: usize = 256;
@@ -315,14 +315,17 @@ impl Session {
         Ok(prepared)
     }
 
+    /// True if a temporary table or view may hide the class of this name.
+    pub(crate) fn is_hidden(&self, name: &str) -> bool {
+        const COUNT: &str = "SELECT count(*) FROM temp.sqlite_master WHERE name = ? COLLATE NOCASE";
+        let count = || self.main.trusted(|it| it.query_row(COUNT, [name], |row| row.get(0)));
+        self.has_temporary && !matches!(count(), Ok(0_i64))
+    }
+
     /// The query with the engine's counts, if it counts all rows of a class.
     fn counting(&self, sql: &str) -> Option<Statement> {
         let text = shape::counts::replaced(sql, |name| {
-            let table = self.tables.find(name)?;
-            // A temporary table or view may hide the class.
-            let (_, facts) =
-                self.main.compile(&format!("SELECT * FROM {}", quote_name(name))).ok()?;
-            (!facts.uses_temporary).then(|| table.written_name.clone())
+            Some(self.tables.find(name).filter(|_| !self.is_hidden(name))?.written_name.clone())
         })?;
         Some(self.main.compile(&text).ok()?.0)
     }
@@ -330,8 +333,7 @@ impl Session {
     /// The query with a search for each `min` that SQLite would find by reading all rows.
     fn taking_least(&self, sql: &str, tokens: &[Token<'_>]) -> Option<Statement> {
         let text = shape::least::replaced(sql, tokens, |table, column| {
-            // A temporary table or view may hide the class.
-            let Some(table) = self.tables.find(table).filter(|_| !self.has_temporary) else {
+            let Some(table) = self.tables.find(table).filter(|_| !self.is_hidden(table)) else {
                 return false;
             };
             let mut parts = table.indexes.iter().filter(|it| it.is_tree).flat_map(|it| &it.parts);

@@ -41,8 +41,10 @@ impl Parser<'_> {
         self.expect("SELECT")?;
         let from = self.reader.0.iter().position(|token| token.is("FROM"))?;
         let (results, rest) = self.reader.0.split_at(from + 1);
-        // A temporary table or view may hide a class.
-        let mut own = self.whole.parser(rest).filter(|_| !self.whole.session.has_temporary)?;
+        let mut own = self.whole.parser(rest)?;
+        if self.whole.session.is_hidden(&name(own.qualifier)?) {
+            return None;
+        }
         let is_named = |token: &Token<'_>| {
             name(token).is_some() && !token.is_any(&["WHERE", "ORDER", "LIMIT"])
         };
