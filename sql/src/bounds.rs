@@ -159,7 +159,7 @@ impl Span {
             }
             (Operator::Like, SqlValue::Text(pattern)) => {
                 let prefix = literal_pieces(pattern, operator).next().unwrap_or_default();
-                *self = Span::of_prefixes(prefix.to_ascii_uppercase(), prefix.to_ascii_lowercase());
+                *self = Span::in_any_case(prefix);
             }
             (Operator::Glob, SqlValue::Text(pattern)) => {
                 let prefix = literal_pieces(pattern, operator).next().unwrap_or_default();
@@ -232,6 +232,11 @@ impl Span {
             _ => self.high = Bound::Excluded(value(first)),
         }
         true
+    }
+
+    /// Holds all texts that start with `prefix` in any case of A to Z, and others too.
+    pub(crate) fn in_any_case(prefix: &str) -> Span {
+        Span::of_prefixes(prefix.to_ascii_uppercase(), prefix.to_ascii_lowercase())
     }
 
     /// From the texts that start with `low` to those that start with `high`.

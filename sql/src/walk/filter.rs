@@ -19,7 +19,7 @@ use crate::{Error, SqlValue};
 
 /// Longer ones are left to SQLite, as they are copied for each search.
 const LIST_ITEMS_MAX: usize = 256;
-const PATTERN_BYTES_MAX: usize = 256;
+pub(crate) const PATTERN_BYTES_MAX: usize = 256;
 
 /// A value in the form in which those of one column compare. It needs no text for a date.
 #[derive(Clone, Copy, PartialEq, PartialOrd)]
@@ -232,10 +232,15 @@ impl Check {
             }
             (_, Check::OneOf(all)) if all.len() <= 4 => all.iter().any(|it| Key::of(it) == key),
             (_, Check::OneOf(all)) => all.binary_search_by(|it| Key::of(it).order(key)).is_ok(),
-            (Key::Bytes(text), Check::Pieces(pieces)) => behind_pieces(text, pieces).is_some(),
+            (Key::Bytes(text), Check::Pieces(pieces)) => has_pieces(text, pieces),
             _ => false,
         }
     }
+}
+
+/// For SQLite's patterns a text ends at NUL.
+fn has_pieces(text: &[u8], pieces: &[String]) -> bool {
+    behind_pieces(text, pieces).is_some_and(|rest| !text[..text.len() - rest.len()].contains(&0))
 }
 
 fn behind_pieces<'t>(text: &'t [u8], pieces: &[String]) -> Option<&'t [u8]> {

@@ -49,6 +49,9 @@ fn direct_statements_answer_as_those_that_sqlite_runs() {
         for condition in ["= ?", "!= ?", "<= ?"] {
             statements.push(format!("SELECT count(*), min(k) FROM @t WHERE {c} {condition}"));
         }
+        for not in ["", "NOT"] {
+            statements.push(format!("SELECT k FROM @t WHERE {not} {c} AND k != ?"));
+        }
         let sets = ["?".to_owned(), format!("{c} + ?"), format!("{c} - ?")];
         for rows in ["WHERE k = 1", ""] {
             statements.extend(sets.iter().map(|set| format!("UPDATE @t SET {c} = {set} {rows}")));
@@ -106,6 +109,44 @@ fn common_queries_run_without_the_machine_and_pass_over_rows_unread() {
     for rest in ["WHERE n > 0", "WHERE at IS NULL"] {
         let error = failure(s, &format!("SELECT count(*) FROM t {rest}"));
         assert_eq!(error.kind(), ErrorKind::Interrupted);
+    }
+}
+
+#[test]
+fn like_finds_the_rows_that_sqlite_finds() {
+    let s = &mut session("class t { nullable string s; tree<s> by_s; };");
+    let letters = ["", "a", "B", "b", "é", "%", "_", "\\", "\0", "\u{FFFF}"];
+    let pairs = Vec::from_iter(letters.iter().flat_map(|a| letters.map(|b| [a, b].concat())));
+    for text in &pairs {
+        s.execute("INSERT INTO t VALUES (?1), (?1 || 'A'), (NULL)", &[text[..].into()]).unwrap();
+    }
+    let mut direct_runs = 0;
+    for pattern in pairs.iter().flat_map(|it| ["@", "@%", "%@%"].map(|at| at.replace('@', it))) {
+        for escape in ["", "ESCAPE '\\'", "ESCAPE '%'", "ESCAPE '_'", "ESCAPE 'b'"] {
+            let [direct, usual] = ["", "+"].map(|sign| {
+                let sql = format!("SELECT s FROM t WHERE {sign}s LIKE ? {escape} ORDER BY s");
+                let rows = s.query(&sql, &[pattern[..].into()]).unwrap();
+                direct_runs += usize::from(rows.session().is_running_directly());
+                rows.into_vec().unwrap()
+            });
+            assert_eq!(direct, usual, "{pattern:?} {escape}");
+        }
+    }
+    assert!(direct_runs > 300, "{direct_runs}");
+}
+
+#[test]
+fn a_temporary_table_hides_only_the_class_of_its_name() {
+    let s = &mut session(COUNTS);
+    for (script, is_hidden) in [
+        ("INSERT INTO t (k) VALUES (1); CREATE TEMP TABLE other (k)", false),
+        ("BEGIN; ALTER TABLE other RENAME TO T", true),
+        ("COMMIT; BEGIN; DROP TABLE temp.t; SELECT k FROM t; ROLLBACK", true),
+    ] {
+        s.execute_script(script).unwrap();
+        let rows = s.query("SELECT k FROM t", ()).unwrap();
+        assert_eq!(rows.session().is_running_directly(), !is_hidden, "{script}");
+        assert_eq!(rows.into_vec().unwrap().is_empty(), is_hidden, "{script}");
     }
 }
 

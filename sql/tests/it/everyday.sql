@@ -267,7 +267,7 @@ SELECT orders.id FROM orders WHERE orders.code IN (?, ?) ORDER BY orders.status 
 SELECT orders.id, orders.code FROM orders WHERE orders.code GLOB ? ORDER BY orders.code LIMIT ? OFFSET ?
 
 -- name: a prefix, as Django asks
--- reads: 2100
+-- reads: 10
 -- values: '10207%'
 SELECT "orders"."id", "orders"."code" FROM "orders" WHERE "orders"."code" LIKE ? ESCAPE '\'
 ORDER BY "orders"."code" ASC LIMIT 10

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use super::{BRIEF_ROWS, Comparison};
 use crate::SqlValue;
 use crate::context::Context;
-use crate::plan::{self, Access, IndexAccess, Plan, Request, Survey};
+use crate::plan::{self, Access, IndexAccess, Operator, Plan, Request, Survey};
 use crate::tables::Table;
 use crate::walk::Hits;
 use crate::walk::filter::Check;
@@ -35,6 +35,11 @@ impl Arm {
         let table = &**survey.table;
         let conditions = comparisons.iter().zip(0..).filter_map(|(it, at)| it.condition(table, at));
         request.conditions = conditions.collect();
+        // SQLite offers no `ESCAPE` to an index, so programs count on the order of the table.
+        let has_escape = |it: &Comparison| it.operator == Operator::Like && it.terms.len() == 2;
+        if request.order.is_empty() {
+            request.conditions.retain(|it| !has_escape(&comparisons[it.position]));
+        }
         let choice = plan::choose(survey, &request);
         let access = &choice.plan.access;
         let is_plain = |access: &IndexAccess| table.indexes[access.index].keys.folded.is_empty();
@@ -50,7 +55,9 @@ impl Arm {
         };
         let arguments =
             Vec::from_iter(choice.arguments[..access.arguments()].iter().map(|it| it.0));
-        let needs_check = |at: &usize| has_rival || !arguments.contains(at);
+        let needs_check = |at: &usize| {
+            has_rival || !arguments.contains(at) || comparisons[*at].operator == Operator::Like
+        };
         Some(Arm {
             checked: (0..comparisons.len()).filter(needs_check).collect(),
             comparisons,

@@ -1,6 +1,7 @@
 //! A comparison of a column with values, as keys of an index or as a check of rows.
 //!
-//! Both are exact. A method returns none for a value that SQLite would have to convert.
+//! Both are exact, except the keys for a `LIKE`. A method returns none for a value that SQLite
+//! would have to convert.
 
 use quorate::Value;
 use quorate::schema::Type;
@@ -10,7 +11,7 @@ use crate::convert::{from_text, integer};
 use crate::direct::Term;
 use crate::plan::{Condition, Operator};
 use crate::tables::Table;
-use crate::walk::filter::Check;
+use crate::walk::filter::{Check, PATTERN_BYTES_MAX};
 use crate::walk::ranges::Selection;
 use crate::{SqlValue, calendar};
 
@@ -19,6 +20,7 @@ pub(in crate::direct) struct Comparison {
     pub(in crate::direct) column: usize,
     /// `NotNull` also stands for `!=` and `NOT IN`: the value is none of the terms.
     pub(in crate::direct) operator: Operator,
+    /// For `Like`: the pattern, and perhaps the value of `ESCAPE`.
     pub(in crate::direct) terms: Vec<Term>,
 }
 
@@ -47,6 +49,9 @@ impl Comparison {
     /// True if its column can hold each value.
     #[inline]
     pub(super) fn fits(&self, table: &Table, values: &[SqlValue<'_>]) -> bool {
+        if self.operator == Operator::Like {
+            return self.pieces(values).is_some();
+        }
         self.terms.iter().all(|term| match term.of(values) {
             SqlValue::Text(_) if table.columns[self.column].is_text() => true,
             value => self.key(table, value).is_some(),
@@ -69,6 +74,10 @@ impl Comparison {
                 selection.prefix.push(self.key(table, self.terms[0].of(values))?);
                 true
             }
+            Operator::Like => {
+                selection.span = Span::in_any_case(&self.pieces(values)?[0]);
+                true
+            }
             _ => self.limit(table, values, &mut selection.span)?,
         })
     }
@@ -80,6 +89,7 @@ impl Comparison {
             Operator::In => Check::among(self.keys(table, values)?),
             Operator::NotNull => Check::Not(Check::among(self.keys(table, values)?).into()),
             Operator::Equal => Check::equal(self.key(table, self.terms[0].of(values))?),
+            Operator::Like => Check::Pieces(self.pieces(values)?),
             _ if self.limit(table, values, &mut span)? => Check::within(span),
             _ => Check::among(Vec::new()),
         })
@@ -95,6 +105,31 @@ impl Comparison {
         let SqlValue::Text(text) = value else { return None };
         (is_exact_limit(ty, self.operator) && calendar::around(text).0.is_some())
             .then(|| span.limit_by_text(&table.dictionary, ty, self.operator, text))
+    }
+
+    /// The texts before each `%` of a pattern that ends with one, and has no other wildcard.
+    fn pieces(&self, values: &[SqlValue<'_>]) -> Option<Vec<String>> {
+        let SqlValue::Text(pattern) = self.terms[0].of(values) else { return None };
+        let escape = match self.terms.get(1).map(|term| term.of(values)) {
+            None => None,
+            Some(SqlValue::Text(text)) => Some(text.parse().ok().filter(char::is_ascii_graphic)?),
+            Some(_) => return None,
+        };
+        // SQLite ends a pattern at NUL, and takes the other three for one character.
+        let is_special = |c| matches!(c, '\0' | '\u{FFFD}'..='\u{FFFF}');
+        if pattern.len() > PATTERN_BYTES_MAX || pattern.contains(is_special) {
+            return None;
+        }
+        let (mut pieces, mut piece, mut rest) = (Vec::new(), String::new(), pattern.chars());
+        while let Some(next) = rest.next() {
+            match next {
+                _ if Some(next) == escape => piece.push(rest.next()?),
+                '%' => pieces.push(std::mem::take(&mut piece)),
+                '_' => return None,
+                _ => piece.push(next),
+            }
+        }
+        (piece.is_empty() && !pieces.is_empty()).then_some(pieces)
     }
 
     fn keys(&self, table: &Table, values: &[SqlValue<'_>]) -> Option<Vec<Value>> {

@@ -30,6 +30,9 @@ const OPERATORS: [(&str, Operator); 9] = [
     (">", Operator::Above { is_strict: true }),
 ];
 
+/// What may follow a whole condition.
+const ENDS: &[&str] = &["AND", "OR", ")", "ORDER", "LIMIT"];
+
 type Arms = Vec<Vec<Comparison>>;
 
 impl Parser<'_> {
@@ -110,8 +113,16 @@ impl Parser<'_> {
     }
 
     fn comparisons(&mut self) -> Option<Vec<Comparison>> {
+        let is_negated = self.reader.take("NOT");
         let column = self.compared_column()?;
-        let (operator, terms) = if self.reader.take("IS NULL") {
+        let is_alone = self.reader.0.first().is_none_or(|next| next.is_any(ENDS));
+        let (operator, terms) = if is_alone && self.table.columns[column].ty == Type::Boolean {
+            (Operator::NotNull, vec![Term::Literal(is_negated.into())])
+        } else if is_negated {
+            return None;
+        } else if self.table.columns[column].is_text() && self.reader.take("LIKE") {
+            (Operator::Like, self.list("ESCAPE", Parser::term)?)
+        } else if self.reader.take("IS NULL") {
             (Operator::IsNull, Vec::new())
         } else if self.reader.take("IS NOT NULL") {
             (Operator::NotNull, Vec::new())

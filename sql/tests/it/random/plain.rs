@@ -4,6 +4,7 @@ use super::queries::{Author, ORDERED, PARAMETER};
 use super::tables::{Column, Table};
 
 const LIMITS: &[&str] = &["<", "<=", ">", ">="];
+const PATTERNS: &[&str] = &["'a%'", "'%B%'", "'%'", "'a_'", "'!!%' ESCAPE '!'", "'é%' ESCAPE '\\'"];
 const WINDOWS: &[&str] =
     &["1", "1", "5", "3 OFFSET 2", "70, 9", "-1 OFFSET 30", "0", "9 OFFSET -1"];
 
@@ -89,11 +90,13 @@ impl Author<'_> {
     fn limit(&self, column: &Column) -> String {
         let (name, value) = (column.quoted(), || self.fitting(column));
         let (sign, id) = (self.dice.pick(LIMITS), self.dice.below(160));
-        match self.dice.below(8) {
+        match self.dice.below(10) {
             0 => format!("{name} IS NOT NULL"),
             1 => format!("{name} NOT IN ({}, {}) AND id != {id}", value(), value()),
             2 => format!("{name} BETWEEN {} AND {}", value(), value()),
             3 => format!("({name}, id) {sign} ({}, {id})", value()),
+            4 => format!("{}{name}", self.dice.pick(&["", "NOT "])),
+            5 => format!("{name} LIKE {}", self.dice.pick(PATTERNS)),
             _ => format!("{name} {sign} {}", value()),
         }
     }
