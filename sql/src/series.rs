@@ -43,7 +43,7 @@ impl Series {
         Series { values, nulls: Vec::new() }
     }
 
-    /// Marks the last row.
+    /// Marks a row behind all that are marked.
     pub(crate) fn set_null(&mut self, row: usize) {
         self.nulls.resize(row, false);
         self.nulls.push(true);

@@ -1,20 +1,24 @@
 //! A SELECT of plain columns without WHERE, for a driver that wants all rows at once. SQLite would
 //! make three calls for each value. The result is kept by columns, as a data frame needs it.
 
+use quorate::Record;
 use quorate::schema::Type;
-use quorate::{Handle, Record};
 
 use super::{Direct, Work, shown};
 use crate::memory::{GATHERED_ROW_BYTES, Meter, length};
 use crate::series::{Series, Values};
-use crate::tables::TableColumn;
+use crate::tables::{Table, TableColumn};
+use crate::walk::Found;
 use crate::walk::filter::Key;
 use crate::{Batch, Error, Session, SqlValue};
+
+/// So many records are copied together, column by column, while they are in the cache.
+const CHUNK_ROWS: usize = 128;
 
 impl Session {
     /// All rows of the current query, which has given none yet; none if SQLite must run it.
     pub(crate) fn read_whole_table(&self) -> Result<Option<Batch>, Error> {
-        let Some(direct @ Direct { table, work: Work::Query(query), .. }) =
+        let Some(Direct { table, work: Work::Query(query), .. }) =
             &self.cache.current().kept.direct
         else {
             return Ok(None);
@@ -26,25 +30,45 @@ impl Session {
         if class.autoid.is_some() && transaction.writes() > 0 {
             return Ok(None);
         }
-        let mut all: Vec<Series> = columns.iter().map(|at| series(&table.columns[*at])).collect();
-        let row_bytes = GATHERED_ROW_BYTES + (columns.len() * size_of::<SqlValue<'_>>()) as u64;
-        let (mut rows, mut meter) = (0, Meter::default());
-        let push = |(_, record): (Handle, Record<'_>)| {
-            self.context.interrupt.at_step(rows)?;
-            for (series, at) in all.iter_mut().zip(columns) {
-                meter.add(direct.put(&record, *at, series, rows))?;
-            }
-            rows += 1;
-            meter.add(row_bytes)
-        };
         // In the order that the planner would choose.
-        match table.numbered() {
+        let batch = match table.numbered() {
             Some((index, _)) => {
-                transaction.cursor_of(index.lookup()?)?.rows().try_for_each(push)?
+                self.gather(table, columns, transaction.cursor_of(index.lookup()?)?.rows())
             }
-            None => transaction.scan(&class.name)?.try_for_each(push)?,
+            None => self.gather(table, columns, transaction.scan(&class.name)?),
+        };
+        batch.map(Some)
+    }
+
+    fn gather<'t>(
+        &self,
+        table: &Table,
+        columns: &[usize],
+        mut source: impl Iterator<Item = Found<'t>>,
+    ) -> Result<Batch, Error> {
+        let new =
+            |at: &usize| Builder { at: *at, series: series(&table.columns[*at]), text: Vec::new() };
+        let mut builders: Vec<Builder> = columns.iter().map(new).collect();
+        let row_bytes = GATHERED_ROW_BYTES + (columns.len() * size_of::<SqlValue<'_>>()) as u64;
+        let (mut rows, mut meter, mut chunk) = (0, Meter::default(), Vec::new());
+        loop {
+            for (_, record) in source.by_ref().take(CHUNK_ROWS) {
+                self.context.interrupt.at_step(rows + chunk.len())?;
+                chunk.push(record);
+            }
+            meter.add(chunk.len() as u64 * row_bytes)?;
+            for builder in &mut builders {
+                builder.extend(table, &chunk, &mut meter)?;
+            }
+            rows += chunk.len();
+            if chunk.len() < CHUNK_ROWS {
+                return Ok(Batch::of_series(
+                    builders.into_iter().map(Builder::finish).collect(),
+                    rows,
+                ));
+            }
+            chunk.clear();
         }
-        Ok(Some(Batch::of_series(all, rows)))
     }
 }
 
@@ -62,43 +86,71 @@ fn series(column: &TableColumn) -> Series {
     })
 }
 
-impl Direct {
-    /// Adds the value of a row, and returns the length of its text or blob.
-    #[inline(always)]
-    fn put(&self, record: &Record<'_>, at: usize, series: &mut Series, row: usize) -> u64 {
-        let column = &self.table.columns[at];
-        let whole = || if let Key::Whole(it) = Key::read(column, record) { Some(it) } else { None };
-        let (is_null, bytes) = match &mut series.values {
-            Values::Integers(all) | Values::DateTimes(all) => {
-                (push(all, whole().map(|it| it as i64)), 0)
-            }
-            Values::Dates(all) => (push(all, whole().map(|it| it as i32)), 0),
-            Values::Reals(all) => {
-                let real =
-                    if let Key::Real(it) = Key::read(column, record) { Some(it) } else { None };
-                (push(all, real), 0)
-            }
-            Values::Texts { text, ends } => {
-                let own = record.view().text(column.path[0]);
-                text.push_str(own.unwrap_or_default());
-                ends.push(text.len());
-                (own.is_none(), own.map_or(0, str::len) as u64)
+/// A column that is being copied.
+struct Builder {
+    at: usize,
+    series: Series,
+    /// Its text, which is checked for UTF-8 as a whole.
+    text: Vec<u8>,
+}
+
+impl Builder {
+    fn extend(
+        &mut self,
+        table: &Table,
+        records: &[Record<'_>],
+        meter: &mut Meter,
+    ) -> Result<(), Error> {
+        let (column, mut nulls) = (&table.columns[self.at], Vec::new());
+        let whole = |key: Key<'_>| if let Key::Whole(it) = key { Some(it as i64) } else { None };
+        let real = |key: Key<'_>| if let Key::Real(it) = key { Some(it) } else { None };
+        let source = (column, records);
+        match &mut self.series.values {
+            Values::Integers(all) | Values::DateTimes(all) => copy(source, whole, all, &mut nulls),
+            Values::Dates(all) => copy(source, |key| Some(whole(key)? as i32), all, &mut nulls),
+            Values::Reals(all) => copy(source, real, all, &mut nulls),
+            Values::Texts { ends, .. } => {
+                for record in records {
+                    if let Key::Bytes(own) = Key::read(column, record) {
+                        meter.add(own.len() as u64)?;
+                        self.text.extend_from_slice(own);
+                    } else {
+                        nulls.push(ends.len() - 1);
+                    }
+                    ends.push(self.text.len());
+                }
             }
             Values::Others(all) => {
-                all.push(shown(&self.table, record, at).into_owned());
-                (false, length(&all[row]))
+                for value in records.iter().map(|record| shown(table, record, self.at)) {
+                    meter.add(length(&value))?;
+                    all.push(value.into_owned());
+                }
             }
-        };
-        if is_null {
-            series.set_null(row);
         }
-        bytes
+        nulls.into_iter().for_each(|row| self.series.set_null(row));
+        Ok(())
+    }
+
+    fn finish(mut self) -> Series {
+        if let Values::Texts { text, .. } = &mut self.series.values {
+            *text = String::from_utf8(self.text).expect("images are checked before they are read");
+        }
+        self.series
     }
 }
 
-/// Returns true for NULL.
-#[inline(always)]
-fn push<T: Copy + Default>(all: &mut Vec<T>, value: Option<T>) -> bool {
-    all.push(value.unwrap_or_default());
-    value.is_none()
+/// Appends a column's numbers to `all`, and the positions of its NULLs to `nulls`.
+fn copy<T: Default>(
+    (column, records): (&TableColumn, &[Record<'_>]),
+    number: impl Fn(Key<'_>) -> Option<T>,
+    all: &mut Vec<T>,
+    nulls: &mut Vec<usize>,
+) {
+    for record in records {
+        let value = number(Key::read(column, record));
+        if value.is_none() {
+            nulls.push(all.len());
+        }
+        all.push(value.unwrap_or_default());
+    }
 }
