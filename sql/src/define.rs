@@ -104,7 +104,7 @@ impl Session {
 
     /// A new index goes without its suffix while a node or guest may be unable to read the first.
     fn commit_edit(
-        &self,
+        &mut self,
         from: &Dictionary,
         to: &Dictionary,
         step: &Step,
@@ -112,7 +112,13 @@ impl Session {
         let is_first = to.has_key_suffixes() && !from.has_key_suffixes();
         match (self.commit_schema(from, to, None), step) {
             (Err(SchemaChangeError::Unsupported { .. }), Step::AddIndex { .. }) if is_first => {
-                self.commit_schema(from, &to.without_key_suffixes(), None)
+                let index = self.commit_schema(from, &to.without_key_suffixes(), None)?;
+                self.warn(
+                    "the index was created without its table's key at the end, because a node is \
+                     down, or a node or guest has an older release. For a queue, run ALTER INDEX \
+                     ... REBUILD later",
+                );
+                Ok(index)
             }
             (result, _) => result,
         }
