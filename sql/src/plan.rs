@@ -56,7 +56,7 @@ pub(crate) enum Operator {
 
 impl Operator {
     /// True if an index has the rows that pass under several keys. NaN reads as NULL.
-    fn is_list(self, column: &TableColumn) -> bool {
+    pub(crate) fn is_list(self, column: &TableColumn) -> bool {
         self == Operator::In || self == Operator::IsNull && column.is_real()
     }
 
@@ -523,7 +523,9 @@ impl Choice {
         }
         for condition in usable.iter().filter(|c| table.columns[c.column].twin_of.is_none()) {
             let is_equality = condition.operator == Operator::Equal;
-            let is_new = !self.uses(condition) && !self.plan.matched.contains(&condition.column);
+            let is_alike =
+                |c: &Condition| c.operator == Operator::Equal && c.column == condition.column;
+            let is_new = !usable.iter().any(|c| is_alike(c) && self.uses(c));
             self.plan.may_hash |= is_equality && is_new;
             if is_equality && is_new && condition.literal.is_none() {
                 self.plan.is_volatile |= condition.is_volatile;

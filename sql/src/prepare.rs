@@ -20,7 +20,7 @@ use crate::{Column, Error, Session, expiry};
 const CACHED_STATEMENTS: usize = 256;
 const CACHED_BYTES: usize = 4 << 20;
 
-const ROWID: [&str; 3] = ["rowid", "oid", "_rowid_"];
+pub(crate) const ROWID: [&str; 3] = ["rowid", "oid", "_rowid_"];
 
 /// The sorts of statements.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -301,6 +301,7 @@ impl Session {
             _ if is_read => {
                 let faster = self.ordered_by_twins(sql, tokens).or_else(|| self.counting(sql));
                 let faster = faster.or_else(|| self.taking_least(sql, tokens));
+                let faster = faster.or_else(|| self.with_implied_joins(sql, tokens, &facts));
                 (StatementKind::Query, Action::Read(faster.unwrap_or(statement)))
             }
             Some(is_insert) => (StatementKind::Write, Action::Temporary { statement, is_insert }),
@@ -330,8 +331,8 @@ impl Session {
         Some(self.main.compile(&text).ok()?.0)
     }
 
-    /// The query with a search for each `min` that SQLite would find by reading all rows.
-    fn taking_least(&self, sql: &str, tokens: &[Token<'_>]) -> Option<Statement> {
+    /// The statement with a search for each `min` that SQLite would find by reading all rows.
+    pub(crate) fn taking_least(&self, sql: &str, tokens: &[Token<'_>]) -> Option<Statement> {
         let text = shape::least::replaced(sql, tokens, |table, column| {
             let Some(table) = self.tables.find(table).filter(|_| !self.is_hidden(table)) else {
                 return false;
@@ -340,6 +341,28 @@ impl Session {
             table.column(column).is_some_and(|at| {
                 table.columns[at].may_read_null() && parts.any(|part| part.0 == at)
             })
+        })?;
+        Some(self.main.compile(&text).ok()?.0)
+    }
+
+    /// The query with the equalities that follow from those of its joins.
+    fn with_implied_joins(
+        &self,
+        sql: &str,
+        tokens: &[Token<'_>],
+        facts: &Facts,
+    ) -> Option<Statement> {
+        if facts.uses_temporary || facts.queries > 1 || !self.context.planning.borrow().has_join {
+            return None;
+        }
+        let is_integer = |(table, column): &(String, String)| {
+            let ty =
+                self.tables.find(table).and_then(|it| Some(&it.columns[it.column(column)?].ty));
+            matches!(ty, Some(Type::Signed(_) | Type::Unsigned(..8) | Type::Autoid))
+        };
+        let text = shape::transitive::completed(sql, tokens, |name| {
+            let mut namesakes = facts.reads.iter().filter(|it| it.1.eq_ignore_ascii_case(name));
+            namesakes.next().is_some_and(is_integer) && namesakes.all(is_integer)
         })?;
         Some(self.main.compile(&text).ok()?.0)
     }

@@ -8,6 +8,7 @@ pub(crate) mod hazards;
 pub(crate) mod least;
 pub(crate) mod right_joins;
 pub(crate) mod row_values;
+pub(crate) mod transitive;
 
 use quorate::Isolation;
 

@@ -198,3 +198,32 @@ fn a_few_rows_at_the_ends_of_an_index_are_read_from_there() {
     starts_with(&mut session, &newest.replace("'3'", "'rare'"), "SCAN c");
     starts_with(&mut session, "WHERE a < ? OR a > ?", "MULTI-INDEX OR");
 }
+
+#[test]
+fn a_join_uses_the_equalities_that_follow_from_its_own_and_no_others() {
+    let s = &mut session("");
+    let script = "CREATE TABLE t (id INTEGER PRIMARY KEY, n INT, s TEXT);
+        INSERT INTO t VALUES (1, 2, '1'), (2, 2, '01'), (3, NULL, '3'), (0, 1, '')";
+    s.execute_script(script).unwrap();
+    let tables = "FROM t a CROSS JOIN t c CROSS JOIN t b";
+    let before = s.rows_read();
+    assert_eq!(
+        ask(s, &format!("SELECT count(*) {tables} ON (a.id = b.id) WHERE b.id = c.id")),
+        "4"
+    );
+    assert_eq!(s.rows_read() - before, 12);
+    for condition in [
+        "WHERE a.n = b.id AND b.id = c.n",
+        "WHERE a.s = b.id AND b.id = c.s",
+        "WHERE a.n = b.id AND a.n > 1 OR c.n > 1 AND b.id = c.n",
+        "WHERE a.n = b.id AND 1 BETWEEN 0 AND b.id = c.n",
+        "WHERE a.n = b.id AND NOT b.id = c.n",
+        "WHERE a.n = b.id AND b.id = c.n = 0",
+        "WHERE CASE WHEN 1 AND a.n = b.id AND 1 THEN 0 ELSE 1 END AND b.id = c.n",
+        "LEFT JOIN t d ON d.id = a.n AND a.n = b.id WHERE b.id = c.n",
+    ] {
+        let sql = format!("SELECT count(*) {tables} {condition}");
+        // `WITH` leaves a query as it is.
+        assert_eq!(ask(s, &sql), ask(s, &format!("WITH w AS (SELECT 1) {sql}")), "{condition}");
+    }
+}
