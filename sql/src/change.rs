@@ -75,7 +75,8 @@ impl Session {
         tokens: &[Token<'_>],
         dml: &Dml<'_>,
     ) -> Result<Option<Prepared>, Error> {
-        let (statement, facts) = self.compile_noting_keys(&sql[..dml.cut.unwrap_or(sql.len())])?;
+        let body = &sql[..dml.cut.unwrap_or(sql.len())];
+        let (statement, facts) = self.compile_noting_keys(body)?;
         let table = facts.target.as_ref().and_then(|name| self.tables.find(name));
         let Some(table) = table.cloned() else { return Ok(None) };
         check(&table, &facts)?;
@@ -88,6 +89,8 @@ impl Session {
         let searches = functions.any(|it| facts.reads.iter().any(|read| read.0 == it.name));
         prepared.description.queries_its_table = searches || queries(&table, tokens, &facts);
         let names_autoid = Cell::new(self.names_autoid(&facts));
+        let of_body = &tokens[..tokens.partition_point(|token| token.start < body.len())];
+        let statement = self.taking_least(body, of_body).unwrap_or(statement);
         let (is_joined, upserts, returning) = (dml.is_joined, Vec::new(), None);
         let mut change = Change {
             table,

@@ -170,6 +170,9 @@ impl Direct {
             (Type::Signed(8), SqlValue::Integer(number)) => return Some(Value::Signed(*number)),
             (Type::String, SqlValue::Text(text)) => return Some(Value::Text((**text).to_owned())),
             (_, SqlValue::Real(number)) if number.is_nan() || column.is_text() => return None,
+            (Type::Double, SqlValue::Real(number)) if !column.is_numeric => {
+                return Some(Value::Double(*number));
+            }
             _ => {}
         }
         let stored = column.convert(&self.table.dictionary, value).ok()?;

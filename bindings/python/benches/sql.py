@@ -35,6 +35,7 @@ CASES = {
     "six columns by key, one a date": "SELECT * FROM sale WHERE id = ?",
     "update by key, with its commit": "UPDATE sale SET price = price + 1 WHERE id = ?",
     "update of all rows": "UPDATE sale SET price = price + 1",
+    "a page in the middle": f"SELECT * FROM sale ORDER BY id LIMIT 20 OFFSET {SALES // 2}",
     "count of all rows": "SELECT count(*) FROM sale",
     "sum of all rows": TOTAL,  # checks the updates, too
     "filter on a number": f"{TOTAL} WHERE amount > 90",

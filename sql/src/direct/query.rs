@@ -13,6 +13,7 @@ mod comparison;
 mod run;
 
 use std::cell::RefCell;
+use std::cmp::Ordering;
 use std::rc::Rc;
 
 use quorate::Transaction;
@@ -22,6 +23,9 @@ use super::Term;
 use crate::SqlValue;
 use crate::plan::{Operator, Planning, Request, Survey};
 use crate::tables::Table;
+use crate::walk::Found;
+use crate::walk::filter::Key;
+use crate::walk::ordered::compare;
 use arm::Arm;
 pub(super) use comparison::Comparison;
 pub(super) use run::Run;
@@ -29,6 +33,8 @@ pub(crate) use run::Running;
 
 /// A query is brief if it reads no more rows than this.
 const BRIEF_ROWS: u64 = 64;
+/// The most arms that are made of the values of an `IN`.
+const SPLIT_ARMS_MAX: usize = 32;
 
 /// A query as its text has it.
 pub(super) struct Select {
@@ -38,6 +44,8 @@ pub(super) struct Select {
     pub(super) arms: Vec<Vec<Comparison>>,
     /// Columns, each with true if descending.
     pub(super) order: Vec<(usize, bool)>,
+    /// NULL is the greatest value of the order's first column, and not the least.
+    pub(super) moves_nulls: bool,
     pub(super) limit: Option<Term>,
     pub(super) offset: Option<Term>,
 }
@@ -74,6 +82,7 @@ pub(super) struct Query {
     output: Output,
     arms: Vec<Arm>,
     order: Vec<(usize, bool)>,
+    moves_nulls: bool,
     limit: Option<Term>,
     offset: Option<Term>,
 }
@@ -86,20 +95,60 @@ impl Select {
         planning: &RefCell<Planning>,
     ) -> Option<Rc<Query>> {
         self.ask_for_first_row();
-        let Select { table, output, arms, order, limit, offset } = self;
-        let survey = Survey { table: &table, transaction, planning };
+        self.set_nulls_apart();
+        let survey = Survey { table: &self.table, transaction, planning };
+        let split = self.split_lists().and_then(|arms| self.plan_arms(&survey, &arms));
+        let arms = split.or_else(|| self.plan_arms(&survey, &self.arms))?;
+        let Select { table, output, order, moves_nulls, limit, offset, .. } = self;
+        Some(Rc::new(Query { table, output, arms, order, moves_nulls, limit, offset }))
+    }
+
+    fn plan_arms(&self, survey: &Survey<'_>, arms: &[Vec<Comparison>]) -> Option<Vec<Arm>> {
+        let Select { order, limit, .. } = self;
         let may_stop_early = limit.is_some() && !order.is_empty();
         let plan = |comparisons: &Vec<Comparison>| {
             let request = Request { order: order.clone(), may_stop_early, ..Request::default() };
-            let arm = Arm::new(&survey, comparisons.clone(), request)?;
+            let arm = Arm::new(survey, comparisons.clone(), request)?;
             // Otherwise several arms would read the same rows, where one scan would do.
             let is_own = |it: &Comparison| arms.iter().any(|other| !other.contains(it));
             let is_narrow = arms.len() == 1 || !order.is_empty() && arm.searched().any(is_own);
             // SQLite's sorter counts towards the limit of memory.
             (is_narrow && (!arm.needs_sort || limit.is_some())).then_some(arm)
         };
-        let arms = arms.iter().map(plan).collect::<Option<_>>()?;
-        Some(Rc::new(Query { table, output, arms, order, limit, offset }))
+        arms.iter().map(plan).collect()
+    }
+
+    /// A search takes one list. If an index has the columns of two, the shorter one becomes an arm
+    /// for each value.
+    fn split_lists(&self) -> Option<Vec<Vec<Comparison>>> {
+        let ([arm], Some(_)) = (&self.arms[..], &self.limit) else { return None };
+        let list = self.table.indexes.iter().find_map(|index| {
+            let on = |part: &(usize, bool)| arm.iter().find(|it| it.column == part.0);
+            let is_list = |it: &&Comparison| it.operator.is_list(&self.table.columns[it.column]);
+            let lists: Vec<_> = index.parts.iter().map_while(on).filter(is_list).collect();
+            lists.get(1)?;
+            lists.into_iter().filter(|it| !it.terms.is_empty()).min_by_key(|it| it.terms.len())
+        })?;
+        let arm_of = |term: &Term| {
+            let one = Comparison { operator: Operator::Equal, terms: vec![term.clone()], ..*list };
+            arm.iter().filter(|it| *it != list).cloned().chain([one]).collect()
+        };
+        (list.terms.len() <= SPLIT_ARMS_MAX).then(|| list.terms.iter().map(arm_of).collect())
+    }
+
+    /// No index has NULL last. So each arm gets only NULLs or none, and the merge puts them there.
+    fn set_nulls_apart(&mut self) {
+        let Some(&(column, _)) = self.order.first().filter(|_| self.moves_nulls) else { return };
+        for arm in std::mem::take(&mut self.arms) {
+            if arm.iter().any(|it| it.column == column) {
+                self.arms.push(arm);
+                continue;
+            }
+            for operator in [Operator::NotNull, Operator::IsNull] {
+                let side = Comparison { column, operator, terms: Vec::new() };
+                self.arms.push([&arm[..], &[side]].concat());
+            }
+        }
     }
 
     /// A lone `min` or `max` is in the first row of an order, which an index may give.
@@ -128,6 +177,14 @@ impl Query {
         let is_short =
             offset.saturating_add(limit) <= BRIEF_ROWS && (limit == 1 || !self.gives_blobs());
         self.arms.iter().all(|arm| arm.is_brief(&self.table, is_short, values))
+    }
+
+    /// The order of rows from different arms.
+    fn compare(&self, a: &Found<'_>, b: &Found<'_>) -> Ordering {
+        let usual = compare(&self.table, &self.order, a, b);
+        let is_null =
+            |row: &Found<'_>| Key::read(&self.table.columns[self.order[0].0], &row.1) == Key::Null;
+        if self.moves_nulls && is_null(a) != is_null(b) { usual.reverse() } else { usual }
     }
 
     fn gives_blobs(&self) -> bool {

@@ -9,12 +9,13 @@ use std::collections::HashMap;
 use std::rc::Rc;
 
 use quorate::Transaction;
+use quorate::schema::Type;
 
 use super::query::{Aggregate, Comparison, Field, Output, Select};
 use super::{Direct, Key, PARTS_MAX, Set, Term, Work};
 use crate::convert::integer_range;
 use crate::plan::{Operator, Planning};
-use crate::prepare::{Action, Prepared};
+use crate::prepare::{Action, Prepared, ROWID};
 use crate::shape::{self, OnViolation, Reader};
 use crate::tables::Table;
 use crate::tokens::{Kind, Token, parameter_numbers};
@@ -179,12 +180,21 @@ impl<'t> Parser<'t> {
     }
 
     fn column(&mut self) -> Option<usize> {
-        let first = self.token()?;
-        if !self.reader.take(".") {
-            return self.table.column(&name(first)?);
+        let mut word = name(self.token()?)?;
+        if self.reader.take(".") {
+            // In a subquery it may name the outer table.
+            word.eq_ignore_ascii_case(&name(self.qualifier)?).then_some(())?;
+            word = name(self.token()?)?;
         }
-        // In a subquery it may name the outer table.
-        name(first)?.eq_ignore_ascii_case(&name(self.qualifier)?).then_some(())?;
+        let is_rowid = |key: &usize| {
+            ROWID.iter().any(|it| it.eq_ignore_ascii_case(&word))
+                && matches!(self.table.columns[*key].ty, Type::Signed(_) | Type::Autoid)
+        };
+        self.table.column(&word).or(self.table.row_key.filter(is_rowid))
+    }
+
+    /// The rowid is read-only.
+    fn written_column(&mut self) -> Option<usize> {
         self.table.column(&name(self.token()?)?)
     }
 
@@ -231,7 +241,7 @@ impl<'t> Parser<'t> {
     }
 
     fn set(&mut self) -> Option<Set> {
-        let column = self.column()?;
+        let column = self.written_column()?;
         self.expect("=")?;
         let is_wrapped = self.reader.take("("); // as SQLAlchemy writes a sum
         let mut sign = None;
@@ -246,7 +256,7 @@ impl<'t> Parser<'t> {
     fn row(&mut self) -> Option<Vec<Option<Term>>> {
         let mut columns: Vec<usize> = (0..self.table.visible).collect();
         if self.reader.take("(") {
-            columns = self.list(",", Parser::column)?;
+            columns = self.list(",", Parser::written_column)?;
             are_distinct(columns.iter().copied())?;
             self.expect(")")?;
         }

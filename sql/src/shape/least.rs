@@ -11,7 +11,11 @@ use crate::tokens::{Kind, Token};
 const CLAUSES: &[&str] =
     &["GROUP", "HAVING", "WINDOW", "ORDER", "LIMIT", "UNION", "EXCEPT", "INTERSECT"];
 
-/// The text of a valid query with each such `min` replaced; none if it has none. `is_worth_it`
+/// Functions that programs put around `min`. None of them is an aggregate.
+const WRAPPERS: &[&str] =
+    &["coalesce", "ifnull", "date", "datetime", "julianday", "strftime", "unixepoch"];
+
+/// The text of a valid statement with each such `min` replaced; none if it has none. `is_worth_it`
 /// takes the names of a table and its column.
 pub(crate) fn replaced(
     sql: &str,
@@ -23,7 +27,7 @@ pub(crate) fn replaced(
         return None;
     }
     let mut insertions = Vec::new();
-    for at in (0..tokens.len()).filter(|at| Reader(&tokens[*at..]).take("SELECT min (")) {
+    for at in (0..tokens.len()).filter(|at| tokens[*at].is("SELECT")) {
         let length = tokens[at..].iter().take_while(|it| it.depth >= tokens[at].depth).count();
         insertions
             .extend(insertions_of(&tokens[at..at + length], &is_worth_it).into_iter().flatten());
@@ -43,7 +47,9 @@ fn insertions_of(
     is_worth_it: impl Fn(&str, &str) -> bool,
 ) -> Option<Vec<(usize, String)>> {
     let is_name = |token: &&Token<'_>| matches!(token.kind, Kind::Word | Kind::Quoted);
-    let mut reader = Reader(&query[3..]);
+    let mut reader = Reader(&query[1..]);
+    skip_constants(&mut reader);
+    reader.take("min (").then_some(())?;
     let mut column = reader.0.split_off_first().filter(is_name)?;
     let mut qualifier = None;
     if reader.take(".") {
@@ -51,6 +57,7 @@ fn insertions_of(
         column = reader.0.split_off_first().filter(is_name)?;
     }
     reader.take(")").then_some(())?;
+    skip_constants(&mut reader);
     if reader.take("AS") {
         reader.name().ok()?;
     }
@@ -76,5 +83,16 @@ fn insertions_of(
             Some(vec![start, (word.end(), " (".to_owned()), (end, format!(") AND {first}"))])
         }
         Some(_) => None,
+    }
+}
+
+/// Takes the parts of an expression that read no column.
+fn skip_constants(reader: &mut Reader<'_>) {
+    while let [token, next, ..] = reader.0
+        && (matches!(token.kind, Kind::Number | Kind::Text | Kind::Parameter)
+            || token.is_any(&["(", ")", ",", "+", "-"])
+            || token.is_any(WRAPPERS) && next.is("("))
+    {
+        reader.0 = &reader.0[1..];
     }
 }

@@ -9,13 +9,16 @@ use super::filter::{Check, Key};
 use super::{Found, Search, put_column, put_value};
 use crate::bounds::{self, Equal};
 use crate::calendar::{parse_datetime, parse_time};
-use crate::plan::Operator;
+use crate::plan::{Access, Operator};
 use crate::sqlite::Argument;
 use crate::tables::Table;
 use crate::{Error, SqlValue};
 
 /// The end of a chain of rows.
 pub(super) const END: usize = usize::MAX;
+
+/// A search is repeated until so many rows were read. An `EXISTS` may never need more.
+const ROWS_BEFORE_HASH: u64 = 64;
 
 /// One place in a statement that starts searches. The arms of an OR share a cursor, and may have
 /// the same plan with other literals.
@@ -28,6 +31,8 @@ pub(super) struct Site<'t> {
     fixed: usize,
     /// The arguments of the access in the last search, if the plan may hash.
     last_search: Option<Vec<SqlValue<'static>>>,
+    /// The session's count of rows read, before that search first ran.
+    rows_read: u64,
     /// Once that search was repeated: its first row for each hash of the matched columns. SQLite
     /// checks these columns again, so equal hashes of different values do no harm.
     heads: Option<HashMap<u64, usize>>,
@@ -54,7 +59,15 @@ impl<'t> Site<'t> {
         let (of_access, of_matched) = arguments.split_at(plan.access.arguments());
         // A search that comes again is the inner loop of a join, and is worth a hash table.
         let is_repeated = plan.may_hash && self.is_repeated(of_access);
-        let chain = if is_repeated { self.chain(search, of_matched)? } else { None };
+        let rows_read = search.context.rows_read.get();
+        if !is_repeated {
+            self.rows_read = rows_read;
+        }
+        let is_worth_it = match plan.access {
+            Access::Derived(_) => is_repeated, // it does not count its rows
+            _ => rows_read - self.rows_read >= ROWS_BEFORE_HASH,
+        };
+        let chain = if is_worth_it { self.chain(search, of_matched)? } else { None };
         for filter in plan.filters.iter().filter(|it| !it.is_literal && chain != Some(END)) {
             self.add(search, filter.column, (filter.operator, arguments[filter.argument]))?;
         }

@@ -40,6 +40,39 @@ fn emptying_a_queue_reads_few_rows_for_each_job() {
 }
 
 #[test]
+fn other_spellings_of_a_queue_read_few_rows() {
+    let script = "CREATE TABLE job (
+            id INTEGER PRIMARY KEY AUTOINCREMENT, state TEXT, queue INT, at INT, taken REAL);
+        CREATE INDEX by_state ON job (state);
+        CREATE INDEX by_queue ON job (queue, state);
+        CREATE INDEX by_taken ON job (queue, taken);
+        CREATE INDEX by_at ON job (state, at);
+        WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 2000)
+        INSERT INTO job SELECT i, iif(i > 1000, 'new', 'done'), i % 3, nullif(i % 7, 0),
+            iif(i > 1000, NULL, i) FROM n";
+    let s = &mut session("");
+    s.execute_script(script).unwrap();
+    for (query, expected) in [
+        ("rowid FROM job WHERE state = 'new' ORDER BY rowid LIMIT 1", "1001"),
+        ("min(id) FROM job WHERE state = 'new' AND queue + 1 < 3", "1002"),
+        ("coalesce(min(id), 0) + 1 FROM job", "2"),
+        ("id FROM job WHERE queue IN (0, 1) AND state IN ('new', 'x') ORDER BY id LIMIT 1", "1002"),
+        ("id FROM job WHERE queue IN (0, 1) AND taken IS NULL ORDER BY id LIMIT 1", "1002"),
+        ("id FROM job WHERE state = 'new' ORDER BY id NULLS LAST LIMIT 1", "1001"),
+        ("id FROM job WHERE state = 'new' ORDER BY at NULLS LAST, id LIMIT 1", "1002"),
+        ("id FROM job WHERE state = 'new' ORDER BY at DESC NULLS FIRST, id DESC LIMIT 1", "1995"),
+        ("sum(EXISTS (SELECT 1 FROM job WHERE at = column1)) FROM (VALUES (1), (2), (3))", "3"),
+    ] {
+        for form in ["SELECT @", "UPDATE job SET at = at + 0 WHERE id = (SELECT @) RETURNING id"] {
+            let (sql, before) = (form.replace('@', query), s.rows_read());
+            assert_eq!(ask(s, &sql), expected, "{sql}");
+            assert!(s.rows_read() - before <= 10, "{sql}: {} rows", s.rows_read() - before);
+        }
+    }
+    assert_eq!(failure(s, "UPDATE job SET rowid = 0 WHERE id = 1").kind(), ErrorKind::Refused);
+}
+
+#[test]
 fn an_older_snapshot_and_own_writes_have_their_own_first_row() {
     let s = &mut queue(2000);
     let mut connection = s.database().connect().unwrap();

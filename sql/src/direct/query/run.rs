@@ -180,14 +180,15 @@ impl<'t> Run<'t> {
             for at in 0..self.arms.len() {
                 self.arms[at].head = match self.arms[at].head {
                     Some(_) => continue,
+                    None if self.query.moves_nulls => self.next_of(context, at)?,
                     None if self.query.arms[at].keeps_order_of_all() => self.arms[at].rows.next(),
                     None => self.next_of(context, at)?,
                 };
             }
-            let (table, order) = (&*self.reading.table, &self.query.order);
+            let table = &*self.reading.table;
             let heads =
                 self.arms.iter().zip(0..).filter_map(|(it, at)| Some((it.head.as_ref()?, at)));
-            let Some((row, at)) = heads.min_by(|a, b| compare(table, order, a.0, b.0)) else {
+            let Some((row, at)) = heads.min_by(|a, b| self.query.compare(a.0, b.0)) else {
                 return Ok(None);
             };
             self.steps += 1;

@@ -13,6 +13,13 @@ use crate::walk::ordered::can_compare;
 /// A column of the result, with its alias.
 type Named<T> = (T, Option<String>);
 
+struct OrderTerm {
+    column: usize,
+    is_descending: bool,
+    /// The column may have NULLs, and they are wanted at the other end than usual.
+    moves_nulls: bool,
+}
+
 impl Parser<'_> {
     /// A query, or the count or the existence of its rows.
     pub(super) fn query(&mut self) -> Option<Select> {
@@ -28,7 +35,7 @@ impl Parser<'_> {
         let mut select = self.select().filter(|it| matches!(it.output, Output::Rows(_)))?;
         self.expect(")")?;
         self.alias()?;
-        select.order.clear();
+        (select.order, select.moves_nulls) = (Vec::new(), false);
         select.output = Output::Aggregates(vec![Aggregate::CountAll]);
         if asks_for_any && select.limit.replace(Term::ONE).is_some_and(|it| it != Term::ONE) {
             return None;
@@ -53,13 +60,13 @@ impl Parser<'_> {
         }
         let mut head = Parser { reader: Reader(results), ..own };
         let arms = if own.reader.take("WHERE") { own.arms()? } else { vec![Vec::new()] };
-        let (mut order, mut limit, mut offset) = (Vec::new(), None, None);
+        let (mut terms, mut limit, mut offset) = (Vec::new(), None, None);
         let output = if results.get(1)?.is("(") {
             Output::Aggregates(head.list(",", Parser::aggregate)?)
         } else {
             let fields = head.fields()?;
             if own.reader.take("ORDER BY") {
-                order = own.list(",", |parser| parser.order_term(&fields))?;
+                terms = own.list(",", |parser| parser.order_term(&fields))?;
             }
             if own.reader.take("LIMIT") {
                 limit = Some(own.constant()?);
@@ -73,7 +80,18 @@ impl Parser<'_> {
         };
         head.expect("FROM")?;
         self.reader = own.reader;
-        Some(Select { table: Rc::clone(own.table), output, arms, order, limit, offset })
+        let moves_nulls = terms.first().is_some_and(|first| first.moves_nulls);
+        terms.iter().skip(1).all(|term| !term.moves_nulls).then_some(())?;
+        let order = terms.iter().map(|term| (term.column, term.is_descending)).collect();
+        Some(Select {
+            table: Rc::clone(own.table),
+            output,
+            arms,
+            order,
+            moves_nulls,
+            limit,
+            offset,
+        })
     }
 
     pub(super) fn fields(&mut self) -> Option<Vec<Named<Field>>> {
@@ -122,7 +140,7 @@ impl Parser<'_> {
     }
 
     /// As in SQLite, a number or an alias means a column of the result.
-    fn order_term(&mut self, fields: &[Named<Field>]) -> Option<(usize, bool)> {
+    fn order_term(&mut self, fields: &[Named<Field>]) -> Option<OrderTerm> {
         let is_qualified = self.reader.0.get(1).is_some_and(|next| next.is("."));
         let field = match name(self.reader.0.first()?) {
             Some(_) if is_qualified => None,
@@ -141,6 +159,10 @@ impl Parser<'_> {
             None => self.column()?,
         };
         let is_descending = !self.reader.take("ASC") && self.reader.take("DESC");
-        can_compare(&self.table.columns[column]).then_some((column, is_descending))
+        let are_nulls_last =
+            !self.reader.take("NULLS FIRST") && (self.reader.take("NULLS LAST") || is_descending);
+        let known = &self.table.columns[column];
+        let moves_nulls = are_nulls_last != is_descending && (known.is_nullable || known.is_real());
+        can_compare(known).then_some(OrderTerm { column, is_descending, moves_nulls })
     }
 }

@@ -13,7 +13,7 @@ impl Author<'_> {
         let (dice, (rows, order)) = (self.dice, self.rows_and_order(table));
         let column = dice.pick(&table.fields()).quoted();
         let limit = format!("LIMIT {}", dice.pick(WINDOWS));
-        match dice.below(12) {
+        match dice.below(14) {
             0 => format!("SELECT count(*) {rows}"),
             1 => format!("SELECT {}({column}) {rows}", dice.pick(&["min", "max"])),
             2 => format!("SELECT count({column}), min({column}), max(id), count(*) {rows}"),
@@ -22,6 +22,13 @@ impl Author<'_> {
             5 => format!("SELECT {column}, 1 {rows}"),
             6 => format!("{ORDERED} SELECT id {rows} ORDER BY {order}"),
             7 => format!("{ORDERED} SELECT {column} AS id, id {rows} ORDER BY id DESC, 2 {limit}"),
+            8 => format!("SELECT coalesce(min(id), 0) + 1 {rows}"),
+            9 => format!(
+                "SELECT count(*), max(c.id) FROM {0} a, {0} b, {0} c \
+                 WHERE a.{column} = b.id AND b.id = c.{1}",
+                table.name,
+                dice.pick(&table.fields()).quoted()
+            ),
             _ => format!("{ORDERED} SELECT id, {column} {rows} ORDER BY {order} {limit}"),
         }
     }
@@ -58,7 +65,10 @@ impl Author<'_> {
         rest.push(&table.columns[0]);
         let way = dice.pick(&["", " DESC"]);
         let way = || if dice.one_in(6) { dice.pick(&["", " DESC"]) } else { way };
-        let order: Vec<_> = rest.iter().map(|it| format!("p.{}{}", it.quoted(), way())).collect();
+        let nulls =
+            || if dice.one_in(6) { dice.pick(&[" NULLS FIRST", " NULLS LAST"]) } else { "" };
+        let order: Vec<_> =
+            rest.iter().map(|it| format!("p.{}{}{}", it.quoted(), way(), nulls())).collect();
         (format!("FROM {} p WHERE /*{{+}}*/({condition})", table.name), order.join(", "))
     }
 
