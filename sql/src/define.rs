@@ -115,8 +115,8 @@ impl Session {
                 let index = self.commit_schema(from, &to.without_key_suffixes(), None)?;
                 self.warn(
                     "the index was created without its table's key at the end, because a node is \
-                     down, or a node or guest has an older release. For a queue, run ALTER INDEX \
-                     ... REBUILD later",
+                     not connected, or a node or guest has an older release. For a queue, run \
+                     ALTER INDEX ... REBUILD later",
                 );
                 Ok(index)
             }

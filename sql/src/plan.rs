@@ -523,9 +523,13 @@ impl Choice {
         }
         for condition in usable.iter().filter(|c| table.columns[c.column].twin_of.is_none()) {
             let is_equality = condition.operator == Operator::Equal;
-            let is_alike =
-                |c: &Condition| c.operator == Operator::Equal && c.column == condition.column;
-            let is_new = !usable.iter().any(|c| is_alike(c) && self.uses(c));
+            // An implied equality leaves the same rows as the join that it follows from.
+            let is_join = |c: &Condition| c.operator == Operator::Equal && !c.is_constant;
+            let is_joined =
+                usable.iter().any(|c| c.column == condition.column && is_join(c) && self.uses(c));
+            let is_new = !is_joined
+                && !self.uses(condition)
+                && !self.plan.matched.contains(&condition.column);
             self.plan.may_hash |= is_equality && is_new;
             if is_equality && is_new && condition.literal.is_none() {
                 self.plan.is_volatile |= condition.is_volatile;

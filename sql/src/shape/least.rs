@@ -48,7 +48,7 @@ fn insertions_of(
 ) -> Option<Vec<(usize, String)>> {
     let is_name = |token: &&Token<'_>| matches!(token.kind, Kind::Word | Kind::Quoted);
     let mut reader = Reader(&query[1..]);
-    skip_constants(&mut reader);
+    skip_constants(&mut reader, query[0].depth);
     reader.take("min (").then_some(())?;
     let mut column = reader.0.split_off_first().filter(is_name)?;
     let mut qualifier = None;
@@ -57,7 +57,7 @@ fn insertions_of(
         column = reader.0.split_off_first().filter(is_name)?;
     }
     reader.take(")").then_some(())?;
-    skip_constants(&mut reader);
+    skip_constants(&mut reader, query[0].depth);
     if reader.take("AS") {
         reader.name().ok()?;
     }
@@ -86,11 +86,12 @@ fn insertions_of(
     }
 }
 
-/// Takes the parts of an expression that read no column.
-fn skip_constants(reader: &mut Reader<'_>) {
+/// Takes the parts of one expression at this depth that read no column.
+fn skip_constants(reader: &mut Reader<'_>, depth: usize) {
     while let [token, next, ..] = reader.0
         && (matches!(token.kind, Kind::Number | Kind::Text | Kind::Parameter)
-            || token.is_any(&["(", ")", ",", "+", "-"])
+            || token.is_any(&["(", ")", "+", "-"])
+            || token.is(",") && token.depth > depth
             || token.is_any(WRAPPERS) && next.is("("))
     {
         reader.0 = &reader.0[1..];

@@ -227,3 +227,11 @@ fn a_join_uses_the_equalities_that_follow_from_its_own_and_no_others() {
         assert_eq!(ask(s, &sql), ask(s, &format!("WITH w AS (SELECT 1) {sql}")), "{condition}");
     }
 }
+
+#[test]
+fn a_condition_beside_min_may_name_an_alias() {
+    let s = &mut session("class t { nullable int8 a; int8 b; tree<a> by_a; };");
+    ask(s, "INSERT INTO t VALUES (1, 5), (2, 7)");
+    let least = "SELECT min(a), 5 AS k FROM t WHERE b = k";
+    assert_eq!(ask(s, &format!("SELECT (1, 5) = ({least}) FROM (SELECT 7 AS k)")), "1");
+}
