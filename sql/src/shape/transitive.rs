@@ -15,8 +15,8 @@ const OBSTACLES: &[&str] = &["WITH", "VALUES", "LEFT", "RIGHT", "FULL"];
 const STARTS: &[&str] = &["ON", "WHERE", "AND"];
 const JOINS: &[&str] = &[",", "JOIN", "INNER", "CROSS", "NATURAL"];
 
-/// The text of a valid query with the implied equalities; none if there are none. `is_integer` takes
-/// the name of a column: for other types, collations and conversions can break the chain.
+/// The text of a valid query with the implied equalities; none if there are none. `is_integer`
+/// takes the name of a column: for other types, collations and conversions can break the chain.
 pub(crate) fn completed(
     sql: &str,
     tokens: &[Token<'_>],
