@@ -394,6 +394,11 @@ impl Typer<'_> {
             values.push(format!("{before}c{at}{after}"));
         }
         if names != values {
+            for (at, value) in values.iter_mut().enumerate() {
+                if let Some(name) = super::collations::of_result(&self.tokens[from..to], at) {
+                    value.extend([" COLLATE ", name]);
+                }
+            }
             let before = format!("WITH quorate_items({}) AS (", names.join(", "));
             let after = Some(format!(") SELECT {} FROM quorate_items", values.join(", ")));
             self.edits.push(Edit { from, to, before, after });

@@ -15,6 +15,7 @@
 //! SQLite has compiled the text before, so nothing here judges syntax. An expression whose type is
 //! not certain is [`Ty::Unknown`], and causes no conversion.
 
+mod collations;
 mod comparisons;
 mod doubts;
 mod expressions;

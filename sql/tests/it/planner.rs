@@ -235,3 +235,28 @@ fn a_condition_beside_min_may_name_an_alias() {
     let least = "SELECT min(a), 5 AS k FROM t WHERE b = k";
     assert_eq!(ask(s, &format!("SELECT (1, 5) = ({least}) FROM (SELECT 7 AS k)")), "1");
 }
+
+#[test]
+fn a_converted_list_keeps_the_collation_that_it_names() {
+    let s = &mut session("enum E { a, b }; class t { E e; string s; };");
+    let script =
+        "INSERT INTO t VALUES ('a', 'a'); CREATE TEMP TABLE x AS SELECT 'A' AS v, 'a' AS w";
+    s.execute_script(script).unwrap();
+    for (condition, rows) in [
+        ("@ IN (SELECT v COLLATE NOCASE FROM x)", "1"),
+        ("@ IN (SELECT (v COLLATE NOCASE) COLLATE BINARY FROM x)", "0"),
+        ("@ IN (SELECT (SELECT v COLLATE NOCASE) FROM x ORDER BY v COLLATE NOCASE)", "0"),
+        ("@ IN (SELECT v FROM x UNION SELECT v COLLATE NOCASE AS u FROM x)", "1"),
+        ("+((@, s) IN (SELECT w, v COLLATE NOCASE FROM x))", "1"),
+        ("+((@, s) IN (SELECT w COLLATE NOCASE, v FROM x))", "0"),
+    ] {
+        for column in ["s", "e"] {
+            let sql = format!("SELECT count(*) FROM t WHERE {}", condition.replace('@', column));
+            assert_eq!(ask(s, &sql), rows, "{sql}");
+        }
+    }
+    for column in ["s", "e"] {
+        let sql = format!("SELECT ({column}, s) = (SELECT w, v COLLATE NOCASE FROM x) FROM t");
+        assert_eq!(ask(s, &sql), "1", "{sql}");
+    }
+}
