@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use nix::sys::resource::{RLIM_INFINITY, Resource, setrlimit};
+use nix::sys::resource::{RLIM_INFINITY, Resource, getrlimit, setrlimit};
 use quorate_cluster::{Backup, Database, Durability, OpenError, Options};
 use quorate_engine::{DatabaseParams, Isolation};
 use quorate_kit::in_own_process;
@@ -75,6 +75,9 @@ fn all_that_fitted_is_restored(resource: Resource, bytes: u64, picture_bytes: us
     assert!((0..).take_while(is_stored).count() * picture_bytes > 16 << 20);
     let hash = db.backup(file.as_file()).unwrap().state_hash;
     drop(db);
+    // The refused picture may have grown glibc's heap, which goes on counting in this process.
+    let (allowed, _) = getrlimit(resource).unwrap();
+    setrlimit(resource, allowed + picture_bytes as u64, RLIM_INFINITY).unwrap();
     assert_eq!(open(DDL, options()).unwrap().state_hash(), hash);
     let backup = Backup::read(file.reopen().unwrap()).unwrap();
     assert_eq!(Database::restore("test", backup, sized(64 * MIB)).unwrap().state_hash(), hash);
