@@ -213,6 +213,21 @@ def test_a_renewed_certificate_keeps_its_rights(site):
     assert (site.folder / "certs/ann.key").stat().st_mode & 0o077 == 0
 
 
+def test_a_backup_outlives_the_renewals_of_the_key_that_encrypted_it(site):
+    site.quorate("cert", "ca", "certs")
+    site.quorate("cert", "node", "certs", 0)
+    site.quorate("cert", "operator", "certs")
+    key, old = ["--key-file", "certs/node-0.key"], (site.folder / "certs/node-0.key").read_text()
+    single(site)
+    site.quorate("backup", *key, "full.backup")
+    for _ in range(2):
+        site.quorate("cert", "renew", "certs", "node-0", "operator")
+        site.quorate("backup", "verify", *key, "full.backup")
+    site.refusal("backup", "verify", "--key-file", "certs/operator.key", "full.backup")
+    kept = site.folder / "certs/replaced/node-0.key.1"
+    assert kept.read_text() == old and kept.stat().st_mode & 0o077 == 0
+
+
 def test_a_node_that_was_killed_right_after_a_revocation_gives_that_reader_nothing(site):
     site.quorate("cert", "ca", "certs")
     site.quorate("cert", "node", "certs", 0, 1, 2)

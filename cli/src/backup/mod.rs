@@ -107,7 +107,7 @@ fn verify(files: &[PathBuf], keys: &Keys, params: DatabaseParams) -> Done {
 }
 
 fn inspect(file: &Path, key: &KeyFile) -> Done {
-    let backup = read_one(file, key.read()?.as_ref(), None)?;
+    let backup = read_one(file, key.read()?.as_ref(), &key.replaced())?;
     key.expect_used_by(&backup)?;
     Ok(format!("{}\n\n{}", told(backup.info()), backup.dictionary().to_declared_ddl().trim_end()))
 }
@@ -137,7 +137,7 @@ fn restore(
 fn read_one(
     file: &Path,
     key: Option<&Key>,
-    former: Option<&Key>,
+    former: &[Key],
 ) -> Result<Backup<'static>, Box<dyn Error>> {
     let refused = |error| format!("{}: {}", file.display(), key::explain(&error)).into();
     if file.as_os_str() == "-" && !file.exists() {
@@ -146,8 +146,8 @@ fn read_one(
     let opened = File::open(file).map_err(|error| at(file, &error))?;
     match key::read_backup(opened, key) {
         // The bytes of a pipe can be read only once.
-        Err(RestoreError::WrongKey) if former.is_some() && file.is_file() => {
-            read_one(file, former, None)
+        Err(RestoreError::WrongKey) if !former.is_empty() && file.is_file() => {
+            read_one(file, former.first(), &former[1..])
         }
         read => read.map_err(refused),
     }
@@ -159,7 +159,8 @@ fn read(files: &[PathBuf], keys: &Keys) -> Result<(Backup<'static>, Option<Key>)
     if key.is_none() && former.is_some() {
         return Err("--former-key-file has no effect without --key-file".into());
     }
-    let one = |file| read_one(file, key.as_ref(), former.as_ref());
+    let former = Vec::from_iter(former.into_iter().chain(keys.key.replaced()));
+    let one = |file| read_one(file, key.as_ref(), &former);
     let (first, others) = files.split_first().ok_or("no backup file specified")?;
     let mut backup = one(first)?;
     for file in others {

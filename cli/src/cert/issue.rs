@@ -141,6 +141,9 @@ fn write(
     replaces: bool,
 ) -> Result<(), Box<dyn Error>> {
     let [secret, open] = pair(folder, file);
+    if replaces {
+        crate::key::replaced::keep(&secret)?;
+    }
     for (path, mode, text) in [(secret, 0o600, &*key.serialize_pem()), (open, 0o644, pem)] {
         let file = if replaces { NewFile::replacing(&path) } else { NewFile::create(&path) };
         let written = file.and_then(|mut file| {

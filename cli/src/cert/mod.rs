@@ -261,7 +261,7 @@ fn renew(folder: &Path, names: &[String], days: u64) -> Done {
     Ok(text
         + "\nNext: copy each pair to its machine. A running node loads it within a second, without \
                a restart.\nAn old certificate counts until it expires; quorate cert revoke SERIAL \
-               ends it sooner.")
+               ends it sooner.\nThe old keys are kept beside the new ones, in replaced/.")
 }
 
 fn show(files: &[PathBuf]) -> Done {

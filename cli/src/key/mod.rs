@@ -1,6 +1,7 @@
 //! `quorate key`, and the option `--key-file` of the commands that open folders and backups.
 
 mod opening;
+pub(crate) mod replaced;
 
 use std::env;
 use std::error::Error;
@@ -82,6 +83,11 @@ impl KeyFile {
                 }
             }),
         }
+    }
+
+    /// The keys that the file held before `cert renew`.
+    pub(crate) fn replaced(&self) -> Vec<Key> {
+        self.path().map(|path| replaced::keys_of(&path)).unwrap_or_default()
     }
 
     /// Refuses the flag. The variable is set once for many commands, so it is passed over.
