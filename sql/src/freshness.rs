@@ -79,6 +79,17 @@ impl Session {
         }
     }
 
+    /// True if the schema has changed, so that a statement that did not compile is worth another
+    /// try. A current session calls no name unknown before its data is confirmed.
+    #[cold]
+    pub(crate) fn confirms_newer_schema(&self) -> Result<bool, Error> {
+        if !self.may_lag || self.may_miss_commits() || self.context.open.borrow().is_some() {
+            return Ok(self.finds_newer_schema());
+        }
+        self.confirm_transaction().map_or(Ok(()), |confirmation| self.wait(confirmation))?;
+        Ok(!self.has_current_tables())
+    }
+
     pub(crate) fn freshness_in_effect(&self) -> Freshness {
         self.freshness.unwrap_or_else(|| self.database.default_freshness())
     }

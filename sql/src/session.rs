@@ -370,7 +370,9 @@ impl Session {
             let _meter = self.context.meter_text(sql)?;
             let compiled = match self.compile(sql) {
                 // Another node may have acknowledged the table or column that is missing here.
-                Err(error) if error.kind() == ErrorKind::Statement && self.finds_newer_schema() => {
+                Err(error)
+                    if error.kind() == ErrorKind::Statement && self.confirms_newer_schema()? =>
+                {
                     self.refresh()?;
                     self.compile(sql)
                 }

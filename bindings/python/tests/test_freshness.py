@@ -137,6 +137,29 @@ def test_a_node_reads_current_data_by_default() -> None:
             nodes[1].transaction()
 
 
+def test_a_current_statement_calls_a_name_unknown_only_with_a_quorum() -> None:
+    unknown = "SELECT * FROM orders"
+    with LocalCluster(2, SCHEMA, freshness="current") as nodes:
+        db = nodes[1]
+        with pytest.raises(quorate.SqlError, match="no such table"):
+            db.sql(unknown)
+        nodes.kill(0)
+        until(lambda: is_refused(db))
+
+        def awaited(text: str, **given: Any) -> Any:
+            return asyncio.run(aio.Database(db).sql(text, **given))
+
+        ways: list[Callable[..., Any]] = [db.sql, awaited]
+        for run in ways:
+            with pytest.raises(quorate.SqlError, match="no such table"):
+                run(unknown, freshness="local")
+            with pytest.raises(quorate.NotFreshError):
+                run(unknown)
+        local = db.transaction(write=False, freshness="local")
+        with local as tx, pytest.raises(quorate.SqlError, match="no such table"):
+            tx.sql(unknown)
+
+
 @pytest.mark.parametrize("role", ["worker", "guest"])
 def test_clients_obey_their_default_and_max_age(
     role: str, owner: quorate.Database, address: str, stack: ExitStack

@@ -170,6 +170,7 @@ impl Statement {
             return Ok(Ran::NotHere);
         }
         let watched = Watched::at(py, database, place)?;
+        watched.session.set_freshness(self.freshness);
         let shape = watched.compile(py, &self.text)?;
         match shape.kind {
             Kind::Query => running::run(py, database, place, &shape, self.job()).map(Ran::Query),
@@ -195,7 +196,6 @@ impl Statement {
     /// None after a conflict.
     fn write(&self, watched: &mut Watched, may_block: bool) -> Result<Option<Deferred>, Error> {
         self.given.check(&mut watched.session, &self.text)?;
-        watched.session.set_freshness(self.freshness);
         let is_fresh = self.is_fresh.load(Ordering::Relaxed);
         let may_submit =
             |tx: &quorate::Transaction<'_>| may_block || self.database.get().is_commit_brief(tx);

@@ -114,7 +114,9 @@ fn run_job<'py>(py: Python<'py>, database: &Database, job: Job<'_>) -> PyResult<
     let statement = job.statement;
     let token = database.take(py)?;
     let outcome = database.sessions.lend(|place| {
-        let shape = Watched::at(py, database, place)?.compile(py, statement)?;
+        let watched = Watched::at(py, database, place)?;
+        watched.session.set_freshness(job.freshness);
+        let shape = watched.compile(py, statement)?;
         let thing = match shape.kind {
             Kind::Query | Kind::Write | Kind::Schema => {
                 return running::run(py, database, place, &shape, job);

@@ -88,9 +88,6 @@ pub(super) fn run(
     job: Job<'_>,
 ) -> PyResult<Outcome> {
     let watched = place.as_mut().expect("the statement was compiled on it");
-    if job.is_pooled {
-        watched.session.set_freshness(job.freshness);
-    }
     if !job.is_confirmed {
         freshness::wait(py, watched.session.confirm_statement())?;
     }
@@ -130,7 +127,12 @@ pub(super) fn run_in(
 ) -> PyResult<Outcome> {
     let (py, lender) = (transaction.py(), transaction.get());
     let watched = Watched::at(py, lender.database.get(), place)?;
-    let inserts = watched.compile(py, statement)?.inserts;
+    // The transaction has its snapshot, so there is nothing to confirm.
+    let freshness = watched.session.freshness();
+    watched.session.set_freshness(Some(Freshness::Local));
+    let shape = watched.compile(py, statement);
+    watched.session.set_freshness(freshness);
+    let inserts = shape?.inserts;
     watched.arm(py, None)?;
     let result =
         lender.detached(py, |tx| watched.execute(Some(tx), statement, given, inserts, None));
