@@ -93,6 +93,8 @@ def _replicated() -> Iterator[Comparison]:
     for ours, reads in ("Quorate, with leases", "current"), ("Quorate", "linearizable"):
         workload = f"three nodes 1 ms apart: 64 clients, 95 % {reads} reads"
         peer = "etcd, linearizable"
+        if reads == "current":
+            workload += " (weaker: they trust clocks, and can miss what another node has shown)"
         yield _of_rates("current-reads", workload, peer, rows[ours], rows["etcd"], in_readme=True)
     for row, requests in ("mix /s", "a mix of znode requests"), ("set /s", "writes of znodes"):
         ratio = _cell("zookeeper", row, "ratio", table=1)

@@ -156,8 +156,9 @@ class Database:
         exception leaves it. ``serializable`` also protects the records that were only read.
 
         With ``freshness="current"`` it sees every commit that any node has acknowledged, and needs
-        no message while this node holds a read lease. ``"linearizable"`` gives the same guarantee
-        with a round trip, without relying on clocks. A log index waits for that commit, and
+        no message while this node holds a read lease. ``"linearizable"`` takes a round trip. It
+        does not rely on clocks, and also sees what any earlier read has seen, even if that commit
+        is not acknowledged yet. A log index waits for that commit, and
         ``"local"`` does not wait. The default is the database's ``freshness``. If the freshness or
         ``max_age`` cannot be met, the call raises ``NotFreshError``.
 
