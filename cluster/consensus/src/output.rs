@@ -301,6 +301,8 @@ pub enum StepDown {
 pub struct PeerProgress {
     /// The newest entry known to match and to be durable there.
     pub matched: EntryIndex,
+    /// The newest entry known to have arrived there, stored or not.
+    pub held: EntryIndex,
     /// The next entry to send.
     pub next: EntryIndex,
     /// Whether it waits for an image.

@@ -109,6 +109,10 @@ pub const READS_EMPTYINGS: u64 = 1 << 52;
 /// guest without it is admitted while the cluster's schema has one.
 pub const READS_KEY_SUFFIXES: u64 = 1 << 57;
 
+/// Capability: as a follower, the application reports that it is still receiving or working off its
+/// entries. A peer without it never counts as stalled while it answers heartbeats.
+pub const TELLS_PROGRESS: u64 = 1 << 61;
+
 /// The capabilities that this application has as a node and as an operator.
 pub const READS: u64 = READS_COMPRESSED
     | READS_LOSSES
@@ -130,4 +134,5 @@ pub const READS: u64 = READS_COMPRESSED
     | READS_TURNS
     | READS_AUTOIDS
     | READS_SCHEMA_FEATURES
+    | TELLS_PROGRESS
     | READS_WORKING;

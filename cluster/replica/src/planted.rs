@@ -69,6 +69,10 @@ pub enum ReplicaBug {
     RecoveryIgnoresLeases,
     /// `recover` does not take the arbiter's register first.
     RecoveryBypassesArbiter,
+    /// A peer that answers heartbeats counts as working, although no entry reaches it.
+    HeartbeatsAreProgress,
+    /// A follower does not report that the bytes of a long entry are arriving.
+    SlowEntryIsStall,
     /// A node that was alone goes on although the other one has recovered the cluster.
     WinnerNeverHeld,
     /// A register is trusted although it shows an older record than before.

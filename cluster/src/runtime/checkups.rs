@@ -1,8 +1,7 @@
 //! Rounds in which a node asks the others for their health, so that any one node can describe all.
 //!
 //! A round asks all connected nodes at one moment. Lags compare the log indexes of one round: log
-//! indexes of different moments would make every node of a busy cluster look behind. The replica is
-//! not involved.
+//! indexes of different moments would make every node of a busy cluster look behind.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -182,6 +181,7 @@ impl Runtime {
         self.shared.excused_ms.store(self.replica.excused_ms(), Ordering::Relaxed);
         self.compare_clocks();
         self.report_progress();
+        self.note_long_messages();
         self.checkups.note_certificates(self.own, self.certificates());
         let (asked_us, has_older) = (self.now_us(), self.guests.has_older());
         let checkups = &mut self.checkups;
@@ -209,6 +209,14 @@ impl Runtime {
                 checkups.nodes.entry(*node).or_default().silent_since.get_or_insert(now);
             }
         }
+    }
+
+    /// Keeps a slow large entry from being taken for a stall.
+    fn note_long_messages(&mut self) {
+        let Some(transport) = &self.transport else { return };
+        let since = self.checkups.began_at.unwrap_or(0);
+        transport.arriving(since).for_each(|peer| self.replica.note_arriving(peer));
+        transport.encoding().for_each(|peer| self.replica.note_encoding(peer));
     }
 
     /// A listener runs only after `open`, when the program may use its handle for another `open`.

@@ -222,6 +222,11 @@ impl Connection {
         }
     }
 
+    /// Whether a message is not complete yet, and has made progress after this time.
+    pub(super) fn is_arriving(&self, since: Ticks) -> bool {
+        self.decoding.is_some() || self.incoming.has_part() && self.heard > since
+    }
+
     /// True if a read of `count` bytes into a buffer of `room` bytes emptied the socket. The
     /// operating system reports new data, so another read would only cost a system call per message
     /// (epoll(7), on streams). There are two exceptions: an end that was already reported must

@@ -3,6 +3,7 @@
 //! No connection is read for longer than its share, so a busy peer never keeps the others waiting.
 
 use mio::Token;
+use quorate_consensus::{Identity, Ticks};
 use tracing::warn;
 
 use super::admin::AdminState;
@@ -118,6 +119,14 @@ impl Transport {
                 self.events.push_back(LinkEvent::Message(identity, message));
             }
         }
+    }
+
+    /// The peers from which more of a long message has come after this time.
+    pub(crate) fn arriving(&self, since: Ticks) -> impl Iterator<Item = Identity> {
+        self.connections.values().filter_map(move |connection| match connection.state {
+            State::Open(peer) if connection.is_arriving(since) => Some(peer.identity),
+            _ => None,
+        })
     }
 
     pub(super) fn stamp_of(&self, connection_epoch: u64) -> Stamp {

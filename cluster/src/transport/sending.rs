@@ -82,6 +82,14 @@ impl Transport {
         connection.outgoing.backlog_bytes() + connection.sealing.waiting_bytes() > limit
     }
 
+    /// The peers for which a long message is being compressed and sealed.
+    pub(crate) fn encoding(&self) -> impl Iterator<Item = Identity> {
+        self.connections.values().filter_map(|connection| match connection.state {
+            State::Open(peer) if !connection.sealing.is_empty() => Some(peer.identity),
+            _ => None,
+        })
+    }
+
     /// Records that almost nothing from this node is in flight to `node` on the bulk connection.
     pub(crate) fn bulk_is_free(&mut self, node: NodeId) {
         if let Some(link) = self.links.get_mut(node.0 as usize) {

@@ -342,6 +342,7 @@ impl Core {
         let progress = leading.progress.get(&identity)?;
         Some(PeerProgress {
             matched: progress.matched,
+            held: progress.held(),
             next: progress.next,
             needs_image: progress.pace == Pace::Image,
             last_heard: progress.last_heard,

@@ -64,7 +64,8 @@ pub enum PeerMessage {
         /// The node that is to lead.
         to: NodeId,
     },
-    /// The leader is busy with a large item, and requests wait for it. Repeated while that lasts.
+    /// The leader is busy with a large item, and requests wait for it. Or a follower is still
+    /// receiving or working off its entries. Repeated while that lasts.
     Working,
     /// Certify this and put it into the log.
     Submit {

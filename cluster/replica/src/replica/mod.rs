@@ -49,6 +49,7 @@ mod rollback;
 mod sample;
 mod schema_change;
 mod schema_features;
+mod stalls;
 mod status;
 mod stored;
 mod verdict;
@@ -539,6 +540,7 @@ impl Replica {
             standing: None,
             provenance,
             is_diskless: false,
+            is_arriving: false,
             disk_trouble: None,
             ranks: Default::default(),
             pair: pair::Exchanged::new(self.node.now),

@@ -58,6 +58,8 @@ pub(crate) struct Link {
     pub(super) provenance: Option<Provenance>,
     /// The peer has said that it has no disk.
     pub(super) is_diskless: bool,
+    /// More of a long message from the peer has come since this node last told it so.
+    pub(super) is_arriving: bool,
     /// Why the peer's disk currently refuses writes.
     pub(super) disk_trouble: Option<String>,
     pub(super) ranks: super::member::ranks::Exchanged,

@@ -13,6 +13,7 @@
 //! | early autoids | is as it was | has it | there is no older form to fall back on |
 //! | the default `now` | is as it was | has it, with a warning | it is used with a node down |
 //! | claims, turns, qualified votes | is as it was | has it | only connected peers matter |
+//! | reports of progress | is as it was | has it | the same |
 //!
 //! A node that is being removed counts as it was, and unless it was met only for patches.
 //!
@@ -31,7 +32,7 @@ use super::Replica;
 use super::node::Node;
 use crate::capabilities::{
     READS_AUTOIDS, READS_CLAIMS, READS_EMPTYINGS, READS_LEASES, READS_PATCHES,
-    READS_QUALIFIED_VOTES, READS_TURNS,
+    READS_QUALIFIED_VOTES, READS_TURNS, TELLS_PROGRESS,
 };
 
 /// The capabilities of the nodes that this process has met.
@@ -78,6 +79,10 @@ impl Peers {
 
     pub(super) fn reads_qualified_votes(&self, id: NodeId) -> bool {
         self.connection_has(id, READS_QUALIFIED_VOTES)
+    }
+
+    pub(super) fn tells_progress(&self, id: NodeId) -> bool {
+        self.connection_has(id, TELLS_PROGRESS)
     }
 
     fn connection_has(&self, id: NodeId, capability: u64) -> bool {

@@ -6,12 +6,14 @@ use quorate_consensus::{Config, Core, EntryIndex, LogEnd, NodeId, Role, Term};
 use super::member_list::MemberList;
 use super::message::Genesis;
 use super::node::Node;
+use super::stalls::Stalls;
 
 /// A member at one moment. An effect may step the core, so a view is made anew for each call.
 pub(crate) struct View<'a> {
     pub(super) node: &'a Node,
     pub(super) core: &'a Core,
     pub(super) genesis: &'a Genesis,
+    pub(super) stalls: &'a Stalls,
     pub(super) applied_entry: EntryIndex,
     pub(super) applied_term: Term,
     pub(super) applied_config: &'a Config,

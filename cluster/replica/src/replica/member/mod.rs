@@ -13,7 +13,7 @@
 //! | `leading`, `deferred`, `calls`, `turns`, `under_way` | the leader certifies and logs them |
 //! | `log`, `storing`, `work`, `digests`, `loss` | entries are stored, applied and compared |
 //! | `reads`, `arrival`, `transfer` | fresh reads, and catching up |
-//! | `succession`, `bridge`, `reach`, `ranks` | who should lead, and why there is no quorum |
+//! | `succession`, `bridge`, `reach`, `ranks`, `stalls` | who should lead, and why there is no quorum |
 //!
 //! Invariants (`invariants` checks these and the parts' after every step, as far as that is cheap):
 //!
@@ -45,6 +45,7 @@ mod reads;
 mod requests;
 mod schema_change;
 mod shortage;
+mod stalls;
 mod storing;
 mod succession;
 mod transfer;
@@ -72,6 +73,7 @@ use super::pair::Pairing;
 use super::rollback::loss::blocked_by;
 use super::sample::sample;
 use super::schema_change::{SchemaChanges, is_notice};
+use super::stalls::Stalls;
 use super::stored::StoredLog;
 use super::view::View;
 use crate::error::ClusterError;
@@ -120,6 +122,7 @@ pub(super) struct Member {
     bridge: Bridge,
     succession: Succession,
     pairing: Pairing,
+    stalls: Stalls,
     reads: Reads,
     leases: Leases,
     everywhere: Everywhere,
@@ -153,6 +156,7 @@ macro_rules! view {
             node: $node,
             core: &$member.core,
             genesis: &$member.genesis,
+            stalls: &$member.stalls,
             applied_entry: $member.applied_entry,
             applied_term: $member.applied_term,
             applied_config: &$member.applied_config,
@@ -243,6 +247,7 @@ impl Member {
             bridge: Bridge::default(),
             succession: Succession::default(),
             pairing: Pairing::new(node.now),
+            stalls: Stalls::default(),
             reads: Reads::default(),
             everywhere: Everywhere::default(),
             losers: Losers::default(),
@@ -346,6 +351,7 @@ impl Member {
 
     /// Periodic work, mostly repeating messages that can be lost.
     fn round(&mut self, node: &mut Node) {
+        self.look_at_stalls(node);
         let effects = self.membership.round(&view!(self, node));
         self.obey_membership(node, effects);
         self.admit(node);
@@ -375,6 +381,7 @@ impl Member {
     pub(super) fn link_broke(&mut self, node: &mut Node, peer: Identity) {
         self.membership.link_broke(peer);
         self.pairing.link_broke(peer, node.now);
+        self.stalls.link_broke(peer);
         self.reads.link_broke(peer);
         self.everywhere.link_broke(peer, node.now);
         self.image_link_broke(node, peer);
@@ -479,6 +486,8 @@ impl Member {
             return;
         }
         let is_append = matches!(message.body, MessageBody::Append { .. });
+        let is_heartbeat =
+            matches!(&message.body, MessageBody::Append { entries, .. } if entries.is_empty());
         self.arrival.heard(from, &message);
         if is_append {
             self.leases.follow(message.term, node.now);
@@ -486,6 +495,9 @@ impl Member {
         self.drive_sending_early(node, CoreInput::Receive { from, message }, send);
         if is_append && self.core.leader() == Some(from) {
             self.membership.leader_appended();
+            if is_heartbeat {
+                self.tell_of_progress(node, from);
+            }
         }
         if self.membership.is_joiner(from) {
             self.admit(node); // this message may show that the joiner has caught up
@@ -493,7 +505,7 @@ impl Member {
     }
 
     pub(super) fn veto(&mut self, node: &mut Node, on: bool) {
-        let on = on || self.is_overdue() || self.pairing.is_held();
+        let on = on || self.is_overdue() || self.pairing.is_held() || self.stalls.stands_back();
         self.drive(node, CoreInput::Veto { on });
     }
 

@@ -167,11 +167,18 @@ impl Member {
         self.work.counted_at = self.work.counted_at.max(time.end);
     }
 
-    /// A peer says that it is busy with long work.
+    /// A peer says that it is busy: the leader with long work, or a follower with its entries.
     pub(super) fn told_working(&mut self, node: &mut Node, from: Identity) {
         if self.core.leader() == Some(from) {
             self.count_time(node, node.now.saturating_sub(2 * TELL_MS)..node.now);
+        } else {
+            self.excuse(from);
         }
+    }
+
+    /// True while this node takes no more entries because of work that will end.
+    pub(super) fn is_behind_with_work(&self, node: &Node) -> bool {
+        !self.has_room(node) && !self.work.is_overdue
     }
 
     /// False for an append that would add to too large a backlog. Otherwise a node that applies

@@ -1,8 +1,8 @@
 //! A pair with an arbiter: when this node claims, and how the two register. The consensus core says
 //! whether a claim is safe, so the times here decide only how soon a failure is survived.
 //!
-//! * A node **claims** when its peer is gone, silent or unable to store. Meanwhile its requests
-//!   wait, as during an election.
+//! * A node **claims** when its peer is gone, silent, stalled (`stalls`) or unable to store.
+//!   Meanwhile its requests wait, as during an election.
 //! * Each node tells the other which register it has read. The leader **registers** the pair, by
 //!   logging a new generation, when both name the same register and the configuration does not, or
 //!   when a win was left unused. When both have no arbiter, it logs that.
@@ -33,9 +33,6 @@ pub(super) use status::is_registering;
 /// How long a node that has just started waits for its peer, ms.
 const START_MS: Ticks = 1_000;
 
-/// How long two nodes that hear each other may fail to elect a leader, beyond one election, ms.
-const LEADERLESS_MS: Ticks = 2_000;
-
 /// How much later a node without an application claims than a peer that has one, ms.
 const RESERVE_MS: Ticks = 100;
 
@@ -49,7 +46,6 @@ pub(crate) struct Pairing {
     started_at: Ticks,
     looked_at: Ticks,
     was_paired: bool,
-    leaderless_since: Option<Ticks>,
     /// The peer whose link broke last, and when.
     broke: Option<(Identity, Ticks)>,
     hold: Option<Hold>,
@@ -107,8 +103,6 @@ impl Pairing {
     pub(super) fn look(&mut self, view: &View<'_>) {
         self.was_paired = true;
         self.looked_at = view.node.now;
-        let since = self.leaderless_since.or(Some(view.node.now));
-        self.leaderless_since = since.filter(|_| view.core.leader().is_none());
     }
 
     /// Whether this node wants to continue without its peer.
@@ -138,7 +132,6 @@ impl Pairing {
         }
         info!(target: AUDIT, node = node.identity().node.0, "this node no longer uses an arbiter");
         self.shown = Shown::default();
-        self.leaderless_since = None;
         Some(PairReport::default())
     }
 
@@ -160,7 +153,7 @@ impl Pairing {
     fn misses_peer(&self, view: &View<'_>) -> bool {
         let View { node, core, .. } = *view;
         let Some(peer) = peer(view) else { return false };
-        if is_stuck_peer(view, peer) {
+        if is_stuck_peer(view, peer) || view.is_stalled(peer) {
             return true;
         }
         if core.leader().is_some() {
@@ -170,14 +163,9 @@ impl Pairing {
         if node.register.own().is_some_and(|record| core.has_won(&record.round)) {
             return true;
         }
-        let Pairing { started_at, leaderless_since, broke, .. } = *self;
-        let election = core.election_time();
+        let Pairing { started_at, broke, .. } = *self;
         let missed_at = match (heard_at(node, peer), broke) {
-            (Some(heard_at), _) => {
-                let in_vain_at = leaderless_since.unwrap_or(node.now) + LEADERLESS_MS;
-                // Reports wait for no disk, so a slow one prolongs only the time for an election.
-                (heard_at + node.settings.core.election_timeout).min(in_vain_at + election)
-            }
+            (Some(heard_at), _) => heard_at + node.settings.core.election_timeout,
             // A link that merely broke is back within a heartbeat.
             (None, Some((who, at))) if who == peer => at + node.settings.core.heartbeat_interval,
             (None, _) => started_at + START_MS,

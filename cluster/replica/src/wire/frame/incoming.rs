@@ -29,6 +29,11 @@ impl Incoming {
         self.taken == self.bytes.len() && self.plain.is_empty()
     }
 
+    /// True if bytes have come that are not taken yet: as a rule, the start of a frame.
+    pub fn has_part(&self) -> bool {
+        self.taken < self.bytes.len()
+    }
+
     /// Appends received bytes.
     pub fn feed(&mut self, bytes: &[u8]) {
         if self.taken == self.bytes.len() {

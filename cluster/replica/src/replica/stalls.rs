@@ -1,0 +1,167 @@
+//! The one measure of a peer's progress: for how long this node has waited for it in vain. A pair's
+//! takeover, the renewal of leases and the status all use it. Only liveness rests on it.
+//!
+//! A leader waits for a follower that lacks entries, and a node without a leader waits for all
+//! voters. The time counts while the peer is connected. Only an acknowledgement of further entries
+//! ends the wait. Heartbeats, new connections and elections do not, since a broken link can have
+//! all of those and carry no entry.
+//!
+//! A peer that reports work on its entries is *excused*: the bytes of a long entry are arriving, or
+//! its own disk or engine is behind. The excuse ends with the link, as those bytes are lost then.
+
+use std::collections::BTreeMap;
+
+use quorate_consensus::{Core, EntryIndex, Identity, Role, Ticks};
+use quorate_planted::plant;
+
+use super::node::Node;
+use super::view::View;
+use super::{Replica, Stage};
+
+/// A peer is stalled after this long without progress, beyond the time of one election, ms. That
+/// is three of the intervals in which the runtime looks for arriving bytes.
+const STALL_MS: Ticks = 1_500;
+
+/// See the module. Bounded by the number of members.
+#[derive(Debug, Default)]
+pub(crate) struct Stalls {
+    waits: BTreeMap<Identity, Wait>,
+    looked_at: Ticks,
+    /// For how long this node has led without a break.
+    led_ms: Ticks,
+    /// Until then this node leaves the lead to others, because its entries did not reach them.
+    stands_back_until: Option<Ticks>,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Wait {
+    /// The newest entry that the peer had acknowledged at the last look.
+    held: EntryIndex,
+    /// The time since its last acknowledgement; `None` while it owes none.
+    waited_ms: Option<Ticks>,
+    excused_ms: Ticks,
+}
+
+impl Stalls {
+    /// Counts the time since the last look. True if this node begins or ends to stand back.
+    pub(super) fn look(&mut self, node: &Node, core: &Core) -> bool {
+        // Ticks come with each heartbeat, so a longer gap is a pause of this process.
+        let most_ms = 2 * node.settings.core.heartbeat_interval.max(super::member::ROUND_MS);
+        let passed_ms = (node.now - std::mem::replace(&mut self.looked_at, node.now)).min(most_ms);
+        self.led_ms = if core.role() == Role::Leader { self.led_ms + passed_ms } else { 0 };
+        let mut peers = core.config().identities();
+        peers.retain(|peer| *peer != core.identity() && !follows(core));
+        self.waits.retain(|peer, _| peers.contains(peer));
+        for peer in peers {
+            let linked_ms = if node.is_linked(peer) { passed_ms } else { 0 };
+            self.waits.entry(peer).or_default().count(node, core, peer, linked_ms);
+        }
+        let was_standing_back = self.stands_back();
+        self.stands_back_until.take_if(|until| node.now >= *until || follows(core));
+        if self.is_in_the_way(node, core) {
+            self.stands_back_until = Some(node.now + 2 * limit_ms(core));
+        }
+        was_standing_back != self.stands_back()
+    }
+
+    pub(super) fn stands_back(&self) -> bool {
+        self.stands_back_until.is_some()
+    }
+
+    pub(super) fn excuse(&mut self, peer: Identity) {
+        self.waits.entry(peer).and_modify(|wait| wait.excused_ms = wait.waited_ms.unwrap_or(0));
+    }
+
+    pub(super) fn link_broke(&mut self, peer: Identity) {
+        self.waits.entry(peer).and_modify(|wait| wait.excused_ms = 0);
+    }
+
+    fn of(&self, core: &Core, peer: Identity) -> Ticks {
+        let Some(wait) = self.waits.get(&peer).filter(|_| !follows(core)) else { return 0 };
+        if core.progress(peer).is_some_and(|it| it.held > wait.held || it.held >= core.durable()) {
+            return 0;
+        }
+        wait.waited_ms.unwrap_or(0).saturating_sub(wait.excused_ms)
+    }
+
+    fn is_stalled(&self, node: &Node, core: &Core, peer: Identity) -> bool {
+        plant!(node.settings, HeartbeatsAreProgress, return false);
+        // An older release reports no arriving bytes, so its slow entry would look like a stall.
+        let can_tell = core.leader().is_none() || node.peers.tells_progress(peer.node);
+        can_tell && self.of(core, peer) >= limit_ms(core)
+    }
+
+    /// The wait for a slow election must not count against a follower that is about to answer.
+    fn is_stalled_follower(&self, node: &Node, core: &Core, peer: Identity) -> bool {
+        self.led_ms >= STALL_MS && core.role() == Role::Leader && self.is_stalled(node, core, peer)
+    }
+
+    /// Whether this node leads, its entries reach no quorum, and the others are one without it.
+    /// Its heartbeats would keep them from electing a leader for ever.
+    fn is_in_the_way(&self, node: &Node, core: &Core) -> bool {
+        !core.config().is_quorum(|who| !self.is_stalled_follower(node, core, who))
+            && core.config().is_quorum(|who| node.is_linked(who))
+    }
+}
+
+impl Wait {
+    fn count(&mut self, node: &Node, core: &Core, peer: Identity, passed_ms: Ticks) {
+        let progress = core.progress(peer);
+        // A new link or term begins with 0, which says nothing about the peer.
+        let held = progress.map(|it| it.held).filter(|held| held.0 > 0).unwrap_or(self.held);
+        let is_owed = match progress {
+            Some(progress) => progress.held < core.durable(),
+            None => core.config().rank_of(peer) > 0,
+        };
+        let awaits_image = progress.is_some_and(|it| it.needs_image) && node.applier.is_lent();
+        if held > self.held || !is_owed || awaits_image {
+            (self.waited_ms, self.excused_ms) = (is_owed.then_some(0), 0);
+        } else {
+            self.waited_ms = Some(self.waited_ms.map_or(0, |waited_ms| waited_ms + passed_ms));
+        }
+        self.held = held;
+    }
+}
+
+impl View<'_> {
+    /// For how long this node has waited for the peer without progress, ms; 0 at a follower.
+    pub(super) fn stall_of(&self, peer: Identity) -> Ticks {
+        self.stalls.of(self.core, peer)
+    }
+
+    /// Whether that is so long that the peer counts as failed.
+    pub(super) fn is_stalled(&self, peer: Identity) -> bool {
+        self.stalls.is_stalled(self.node, self.core, peer)
+    }
+}
+
+impl Replica {
+    /// A long message from this peer is not complete, and more of it has arrived or been decoded.
+    pub fn note_arriving(&mut self, peer: Identity) {
+        if let Some(link) = self.node.links.get_mut(&peer.node).filter(|it| it.identity == peer) {
+            link.is_arriving = true;
+        }
+    }
+
+    /// A long message to this peer has yet to leave, because it is being encoded here.
+    pub fn note_encoding(&mut self, peer: Identity) {
+        if let Stage::Member(member) = &mut self.stage {
+            member.excuse(peer);
+        }
+    }
+
+    /// The connected followers that acknowledge no entries, if this node leads.
+    pub fn stalled_followers(&self) -> Vec<Identity> {
+        let Some(view) = self.stage.member().map(|it| it.view(&self.node)) else { return vec![] };
+        let linked = self.node.links.values().map(|link| link.identity);
+        linked.filter(|peer| view.stalls.is_stalled_follower(view.node, view.core, *peer)).collect()
+    }
+}
+
+fn limit_ms(core: &Core) -> Ticks {
+    STALL_MS + core.election_time()
+}
+
+fn follows(core: &Core) -> bool {
+    core.leader().is_some_and(|leader| leader != core.identity())
+}
