@@ -13,17 +13,24 @@ use quorate_schema::Dictionary;
 use tracing::{info, warn};
 
 use super::open::{Failed, Opening, Start};
-use super::{Database, OpenError, Options};
+use super::{Database, OpenError, Options, Route};
 use crate::error::{ClusterError, ParamsError};
+use crate::fresh::{FreshError, Freshness};
 use crate::inspector::accept_for_backup;
 use crate::sweeper::Sweeping;
 use crate::wall_clock::unix_ms;
+
+/// The longest wait for a quorum before a backup. One that exists answers much sooner.
+const CONFIRM_LIMIT: Duration = Duration::from_secs(5);
 
 impl Database {
     /// Writes a full backup to a file or stream: all data that is committed here when the call
     /// begins, without `local` classes. It works for a database in memory, a database on disk, and
     /// any node of a cluster. If the data directory is encrypted, so is the backup, with the same
     /// key; also a worker's. A guest has no key: see [`Database::backup_with_key`].
+    ///
+    /// In a cluster it first waits up to five seconds for all acknowledged commits. If no quorum
+    /// confirms that it has them, it logs a warning and writes the data that is here.
     ///
     /// Blocks until the backup is written and flushed. For a file, write to a
     /// [`NewFile`](crate::NewFile), which gets its name only when it is whole and synced.
@@ -79,7 +86,28 @@ impl Database {
         self.key.as_ref()
     }
 
+    /// Waits for the commits of other nodes. A backup with a warning is better than none.
+    fn confirm_for_backup(&self) {
+        let Ok(connection) = self.connect_internal() else { return };
+        let confirmed = match &self.route {
+            // The application has stopped this node itself, and saves its last state.
+            Route::Cluster { shared, .. } if matches!(shared.ended(), Some(Ok(()))) => return,
+            Route::Cluster { shared, .. } if shared.status().is_none() => {
+                Err(FreshError::NotListening)
+            }
+            _ => connection.fresh(Freshness::Linearizable, Some(CONFIRM_LIMIT)),
+        };
+        if let Err(why) = confirmed {
+            warn!(
+                reason = why.cause(),
+                "this backup may lack acknowledged commits, because no quorum has confirmed its \
+                 data. Take another one on a node with a quorum"
+            );
+        }
+    }
+
     fn write_full(&self, to: &mut dyn Write) -> Result<BackupInfo, BackupError> {
+        self.confirm_for_backup();
         if let Some(owner) = self.owner() {
             return owner.backup(self.name(), None, to);
         }
@@ -122,6 +150,7 @@ impl Database {
     }
 
     fn write_since(&self, since: Index, to: &mut dyn Write) -> Result<BackupInfo, BackupError> {
+        self.confirm_for_backup();
         if let Some(owner) = self.owner() {
             return owner.backup(self.name(), Some(since), to);
         }
