@@ -59,6 +59,12 @@ pub enum Bug {
     PairLeftInOneStep,
     /// A node claims during a change after which the others are a quorum without it.
     LeaverClaims,
+    /// A node takes over a claim that is not marked as tentative.
+    WinTakenOver,
+    /// A node wins without a tentative claim, so it may never hear of its win.
+    ClaimedInOneStep,
+    /// A node does not take over the tentative claim of the other one.
+    TentativeClaimIsFinal,
 }
 
 impl Config {

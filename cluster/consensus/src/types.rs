@@ -77,6 +77,15 @@ pub struct Arbitration {
     pub winner: Option<Identity>,
 }
 
+/// What an arbiter's register holds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Content {
+    /// The round, which never goes back.
+    pub round: Arbitration,
+    /// The node that has made a tentative claim. That grants nothing, and any node may replace it.
+    pub claimant: Option<NodeId>,
+}
+
 /// The content of an entry.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Body {

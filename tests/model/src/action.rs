@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use quorate_consensus::Arbitration;
+use quorate_consensus::{Arbitration, Content};
 
 use crate::network::Packet;
 
@@ -38,9 +38,9 @@ pub enum Action {
     /// A leader is asked to log this arbiter, or none.
     Register(usize, Option<u64>),
     /// A node has read a register, and sends a swap for this content.
-    Ask(usize, Arbitration),
+    Ask(usize, Content),
     /// That swap takes effect.
-    Swap(Arbitration),
+    Swap(Content),
     /// A node learns of a win that it has had, and wants to go on alone.
     Win(usize, Arbitration),
 }

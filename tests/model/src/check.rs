@@ -35,6 +35,8 @@ pub enum Wrong {
     TakesRisk,
     /// A connected quorum waits, and none of its nodes says why.
     WaitsInSilence,
+    /// A node that hears nothing of its arbiter can keep the other one from going on.
+    LockedOut,
 }
 
 impl Wrong {
@@ -53,6 +55,7 @@ impl Wrong {
             Self::StaysDown => "a quorum with all commits comes back",
             Self::TakesRisk => "a quorum that may lack a commit waits",
             Self::WaitsInSilence => "a waiting quorum says why",
+            Self::LockedOut => "a claim that its node has not read locks nobody out",
         }
     }
 }

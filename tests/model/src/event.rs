@@ -58,11 +58,13 @@ pub enum Event {
     ClaimedInReturn,
     /// A node was told of a win that no longer counts.
     OldWinIgnored,
+    /// A node replaced the tentative claim of the other one.
+    ClaimTakenOver,
 }
 
 impl Event {
     /// All of them, in the order of the variants.
-    pub const ALL: [Self; 26] = [
+    pub const ALL: [Self; 27] = [
         Self::LaterLeader,
         Self::EarlyAhead,
         Self::Truncated,
@@ -89,6 +91,7 @@ impl Event {
         Self::Armed,
         Self::ClaimedInReturn,
         Self::OldWinIgnored,
+        Self::ClaimTakenOver,
     ];
 }
 

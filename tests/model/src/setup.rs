@@ -5,8 +5,8 @@ use quorate_consensus::{Identity, Member, Settings};
 
 use crate::event::Event;
 use crate::event::Event::{
-    Armed, ClaimedInReturn, Deposed, EarlyAhead, ImageInstalled, JointEntered, JointLeft,
-    LaterLeader, LearnerCommits, LeftByRank, LogCut, LostMemory, LostQuorum, LostWrites,
+    Armed, ClaimTakenOver, ClaimedInReturn, Deposed, EarlyAhead, ImageInstalled, JointEntered,
+    JointLeft, LaterLeader, LearnerCommits, LeftByRank, LogCut, LostMemory, LostQuorum, LostWrites,
     OldLifeHeard, OldWinIgnored, ReadReady, Readmitted, SimpleChange, TransferDone, Truncated,
     WentAlone,
 };
@@ -68,6 +68,8 @@ pub struct Setup {
     pub silences: u8,
     /// Whether the nodes begin as a pair with an armed arbiter.
     pub has_arbiter: bool,
+    /// The nodes that claim in two steps. The others claim as the first release with pairs does.
+    pub tentative: &'static [usize],
     /// How often a leader logs another arbiter, a new generation or no arbiter, in all.
     pub registrations: u8,
     /// Whether candidates run real pre-votes; otherwise all are assumed to be granted.
@@ -110,6 +112,7 @@ impl Setup {
         heartbeats: 0,
         silences: 0,
         has_arbiter: false,
+        tentative: &[],
         registrations: 0,
         pre_votes: false,
         gossip: false,
@@ -299,6 +302,34 @@ pub const SETUPS: &[Setup] = &[
         targets: &[Target::Present],
         changes: 2,
         demands: &[WentAlone, Armed, ClaimedInReturn, OldWinIgnored],
+        ..Setup::PAIR
+    },
+    Setup {
+        name: "tentative",
+        windows: 0,
+        tentative: &[0, 1],
+        targets: &[Target::Present],
+        changes: 1,
+        demands: &[WentAlone, ClaimTakenOver, ClaimedInReturn, Armed],
+        ..Setup::PAIR
+    },
+    Setup {
+        name: "tentative old",
+        windows: 0,
+        tentative: &[0],
+        targets: &[Target::Present],
+        changes: 1,
+        demands: &[WentAlone, ClaimTakenOver, ClaimedInReturn, Armed],
+        ..Setup::PAIR
+    },
+    Setup {
+        name: "tentative+",
+        size: Size::Full,
+        terms: 2,
+        writes: 1,
+        crashes: 1,
+        tentative: &[0, 1],
+        demands: &[WentAlone, ClaimTakenOver, LostWrites],
         ..Setup::PAIR
     },
     Setup {

@@ -13,7 +13,7 @@ use quorate_consensus::{
 use stateright::{Model, Property};
 
 use crate::action::Action;
-use crate::arbiter::{Arbiters, REGISTERS, first_content};
+use crate::arbiter::{Arbiters, REGISTERS, first_round};
 use crate::check::{Dead, Truth};
 use crate::event::{Event, Tally};
 use crate::network::{Cargo, Network, Packet};
@@ -80,7 +80,7 @@ impl Explored {
         let mut config = Config::new(members.clone()).expect("a setup's ranks are a configuration");
         let mut arbiters = Arbiters::default();
         if self.setup.has_arbiter {
-            config.arbiter = Some(Box::new(first_content(REGISTERS[0])));
+            config.arbiter = Some(Box::new(first_round(REGISTERS[0])));
             arbiters = Arbiters::new();
         }
         let boot = |member: &Member| {
@@ -265,7 +265,7 @@ impl World {
             Action::Cut(place) => self.cut(model, place),
             Action::Forget(place) => self.forget(model, place),
             Action::Register(place, register) => self.register(model, place, register),
-            Action::Ask(_, new) => self.arbiters.ask(new),
+            Action::Ask(place, new) => self.ask(model, place, new),
             Action::Swap(new) => self.swap(model, new),
             Action::Win(place, record) => self.win(model, place, record),
         }

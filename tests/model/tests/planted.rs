@@ -46,6 +46,7 @@ fn table() -> Vec<Planted> {
     let changing = Setup { ranks: &[1, 1, 0], targets: PAIR_CHANGES, changes: 1, ..pair.clone() };
     let leaving =
         Setup { terms: 2, targets: &[Target::Ranks(&[Some(1), None])], changes: 1, ..pair.clone() };
+    let tentative = Setup { tentative: &[0, 1], ..pair.clone() };
     let cut = Setup { terms: 2, writes: 1, crashes: 1, cuts: true, ..pair };
     let row = |bug, setup: &Setup, wrong| Planted { bug, setup: setup.clone(), wrong };
     vec![
@@ -64,6 +65,9 @@ fn table() -> Vec<Planted> {
         row(Bug::OldWinCounts, &returning, Wrong::LogsDiffer),
         row(Bug::CutLogClaims, &cut, Wrong::LeaderIncomplete),
         row(Bug::LeaverClaims, &leaving, Wrong::LeaderIncomplete),
+        row(Bug::WinTakenOver, &tentative, Wrong::TwoLeaders),
+        row(Bug::ClaimedInOneStep, &tentative, Wrong::LockedOut),
+        row(Bug::TentativeClaimIsFinal, &tentative, Wrong::LockedOut),
         row(Bug::PairLeftInOneStep, &changing, Wrong::LeaderIncomplete),
     ]
 }

@@ -30,6 +30,11 @@
 //! A winner that gives its peer a vote again may claim before that is committed, since no quorum of
 //! the old or the new configuration lacks it. Otherwise a peer that fails while it returns would
 //! stop the pair.
+//!
+//! A win is final, so a node that wins and never hears of it would stop the pair too. It therefore
+//! claims in two steps. First it marks the register with a *tentative* claim, and only when it has
+//! read that mark does it swap in the win. The mark leaves the round as it is. So the three rules
+//! hold whoever replaces the mark, and also beside an older release, which does not see marks.
 
 use quorate_planted::plant;
 
@@ -37,7 +42,7 @@ use super::{Core, State};
 use crate::output::{Output, Refusal, StepDown};
 use crate::plausible::NUMBER_MAX;
 use crate::quorum::ConfigError;
-use crate::types::{Arbitration, Body, Config, LogEnd, Member};
+use crate::types::{Arbitration, Body, Config, Content, LogEnd, Member};
 
 impl Core {
     /// What this node should swap into a register that holds `found`: its claim if it `claims` and
@@ -51,12 +56,27 @@ impl Core {
         let is_older = found.generation < own.generation;
         let is_armed = found.generation == own.generation && found.winner.is_none();
         plant!(self.settings, AnyGenerationClaimed, is_armed = found.winner.is_none());
+        plant!(self.settings, WinTakenOver, is_armed = found.generation == own.generation);
         let is_returning = own.winner == me && found.winner == me;
         let is_free = is_armed || is_older && (is_committed || is_returning);
         if claims && is_free && self.may_claim() {
             return Some(Arbitration { winner: me, ..*own });
         }
         (is_older && is_committed).then_some(Arbitration { winner: None, ..*own })
+    }
+
+    /// As [`Core::swap_for`] for a node that claims, but a win needs this node's mark first.
+    pub fn tentative_swap_for(&self, found: &Content) -> Option<Content> {
+        let (round, me) = (self.swap_for(&found.round, true)?, Some(self.identity.node));
+        let is_last_step = round.winner.is_none() || found.claimant == me;
+        plant!(self.settings, ClaimedInOneStep, is_last_step = true);
+        plant!(self.settings, TentativeClaimIsFinal, {
+            found.claimant.is_none_or(|it| Some(it) == me).then_some(())?
+        });
+        Some(match is_last_step {
+            true => Content { round, claimant: None },
+            false => Content { round: found.round, claimant: me },
+        })
     }
 
     /// Whether a register that holds `found` lets this node go on alone now.

@@ -1,10 +1,11 @@
 //! The actions of a pair and its arbiters. Any node may take its peer for dead at any moment.
 
-use quorate_consensus::{Arbitration, Input, Role};
+use quorate_consensus::{Arbitration, Content, Input, Role};
 
 use super::{Explored, World};
 use crate::action::Action;
-use crate::arbiter::REGISTERS;
+use crate::arbiter::{REGISTERS, unmarked};
+use crate::check::Wrong;
 use crate::event::Event;
 
 impl World {
@@ -12,7 +13,8 @@ impl World {
         actions.extend(self.arbiters.swaps().iter().copied().map(Action::Swap));
         for (place, node) in self.nodes.iter().enumerate() {
             for found in self.arbiters.contents() {
-                let swaps = [false, true].map(|claims| node.core.swap_for(found, claims));
+                let arming = node.core.swap_for(&found.round, false).map(unmarked);
+                let swaps = [arming, self.claim(model, place, found)];
                 actions.extend(swaps.into_iter().flatten().map(|new| Action::Ask(place, new)));
             }
             if self.is_busy(model, place) {
@@ -34,14 +36,49 @@ impl World {
         }
     }
 
-    pub(super) fn swap(&mut self, model: &Explored, new: Arbitration) {
-        let old = self.arbiters.contents().iter().find(|old| old.register == new.register);
-        if new.winner.is_none() {
+    /// A node that does not know tentative claims neither sees nor keeps a mark.
+    fn claim(&self, model: &Explored, place: usize, found: &Content) -> Option<Content> {
+        let core = &self.nodes[place].core;
+        if model.setup.tentative.contains(&place) {
+            return core.tentative_swap_for(found);
+        }
+        core.swap_for(&found.round, true).map(unmarked)
+    }
+
+    /// A node may be deaf from now on, so it must not ask for a win before it has read its mark.
+    pub(super) fn ask(&mut self, model: &Explored, place: usize, new: Content) {
+        let own = Some(self.who(place).node);
+        let has_read_mark =
+            |found: &Content| found.round.register == new.round.register && found.claimant == own;
+        let is_win = new.round.winner.is_some() && new.claimant.is_none();
+        let knows_marks = model.setup.tentative.contains(&place);
+        if is_win && knows_marks && !self.arbiters.contents().iter().any(has_read_mark) {
+            self.truth.fail(Wrong::LockedOut);
+        }
+        self.arbiters.ask(new);
+    }
+
+    pub(super) fn swap(&mut self, model: &Explored, new: Content) {
+        let old = self.arbiters.swap(new);
+        let successor = new.claimant.or(new.round.winner.map(|winner| winner.node));
+        if old.claimant.is_some() && successor.is_some() && successor != old.claimant {
+            model.tally.note(Event::ClaimTakenOver);
+        }
+        if new.claimant.is_some() {
+            self.check_others_may_claim(model, &new);
+        } else if new.round.winner.is_none() {
             model.tally.note(Event::Armed);
-        } else if old.is_some_and(|old| old.winner == new.winner) {
+        } else if old.round.winner == new.round.winner {
             model.tally.note(Event::ClaimedInReturn);
         }
-        self.arbiters.swap(new);
+    }
+
+    fn check_others_may_claim(&mut self, model: &Explored, marked: &Content) {
+        let may_claim = |place, found| self.claim(model, place, found).is_some();
+        let plain = unmarked(marked.round);
+        if (0..self.nodes.len()).any(|it| may_claim(it, &plain) && !may_claim(it, marked)) {
+            self.truth.fail(Wrong::LockedOut);
+        }
     }
 
     pub(super) fn win(&mut self, model: &Explored, place: usize, record: Arbitration) {
