@@ -89,6 +89,9 @@ pub struct NodeHealth {
     /// Applications get these from [`NodeHealth::problems`].
     #[doc(hidden)]
     pub warnings: Vec<Warning>,
+    /// If it leads: the connected nodes that acknowledge none of its log entries.
+    #[doc(hidden)]
+    pub stalled: Vec<NodeId>,
     /// How many SQL statements it runs for clients. Only `quorate serve` runs any.
     #[doc(hidden)]
     pub statements: u32,
@@ -291,6 +294,7 @@ impl NodeHealth {
             guest_list: Vec::new(),
             workers: worker_list.len() as u32,
             worker_list,
+            stalled: Vec::new(),
             statements: 0,
             statement_list: Vec::new(),
         }

@@ -101,13 +101,6 @@ fn is_stuck(health: &NodeHealth) -> bool {
     matches!(health.storage, StorageState::Stuck { .. })
 }
 
-impl ClusterMember {
-    /// The node's health, unless that is an old report of a node that no longer answers.
-    fn present_health(&self) -> Option<&NodeHealth> {
-        self.health.as_ref().filter(|_| self.connected && !self.is_silent())
-    }
-}
-
 impl ClusterStatus {
     /// The health of the asked node; none from a node of the first release.
     pub fn health(&self) -> Option<&NodeHealth> {
@@ -237,8 +230,14 @@ impl ClusterStatus {
             let text = format!("node {node} cannot commit now ({}). {why}", health.phase);
             found.push((ProblemKind::NotReady, text));
         }
-        // Without a quorum no leader sends it the log.
-        if member.behind_for >= LAGGING_FROM && !is_stuck && self.quorum {
+        if self.is_stalled(node) {
+            let text = format!(
+                "node {node} answers heartbeats but acknowledges no log entries. Check its memory, \
+                 and its network for a wrong MTU or a filter"
+            );
+            found.push((ProblemKind::Lagging, text));
+        } else if member.behind_for >= LAGGING_FROM && !is_stuck && self.quorum {
+            // Without a quorum no leader sends it the log, so only this case is its own problem.
             let (lag, seconds) = (member.lag.unwrap_or(0), member.behind_for.as_secs());
             let text = format!(
                 "node {node} is {lag} transactions behind, and has been behind for {seconds} s. \

@@ -305,6 +305,7 @@ impl Runtime {
         health.leader_changes = self.status_log.leader_changes;
         health.misplaced_at = self.checkups.misplaced_at.lock().clone();
         health.unreachable = members.filter(|one| !one.connected).map(|one| one.node).collect();
+        health.stalled = self.replica.stalled_followers();
         health.hindrance = status.leader.and_then(|leader| {
             if leader == self.own {
                 return self.runner.hindrance(leader);

@@ -10,6 +10,7 @@ use super::admin::AdminState;
 use super::connection::{Ended, Heard, Received};
 use super::state::State;
 use super::{LinkEvent, Transport, protocol};
+use crate::replica::Channel;
 use crate::wire::{Card, Stamp};
 
 impl Transport {
@@ -121,10 +122,14 @@ impl Transport {
         }
     }
 
-    /// The peers from which more of a long message has come after this time.
+    /// The peers from which more of a long entry or image has come after this time.
     pub(crate) fn arriving(&self, since: Ticks) -> impl Iterator<Item = Identity> {
         self.connections.values().filter_map(move |connection| match connection.state {
-            State::Open(peer) if connection.is_arriving(since) => Some(peer.identity),
+            State::Open(peer)
+                if peer.channel != Channel::Control && connection.is_arriving(since) =>
+            {
+                Some(peer.identity)
+            }
             _ => None,
         })
     }

@@ -6,12 +6,12 @@
 //! ends the wait. Heartbeats, new connections and elections do not, since a broken link can have
 //! all of those and carry no entry.
 //!
-//! A peer that reports work on its entries is *excused*: the bytes of a long entry are arriving, or
+//! A peer that reports work on its entries is *excused*: a long entry or an image is arriving, or
 //! its own disk or engine is behind. The excuse ends with the link, as those bytes are lost then.
 
 use std::collections::BTreeMap;
 
-use quorate_consensus::{Core, EntryIndex, Identity, Role, Ticks};
+use quorate_consensus::{Core, EntryIndex, Identity, NodeId, Role, Ticks};
 use quorate_planted::plant;
 
 use super::node::Node;
@@ -99,8 +99,10 @@ impl Stalls {
     /// Whether this node leads, its entries reach no quorum, and the others are one without it.
     /// Its heartbeats would keep them from electing a leader for ever.
     fn is_in_the_way(&self, node: &Node, core: &Core) -> bool {
-        !core.config().is_quorum(|who| !self.is_stalled_follower(node, core, who))
-            && core.config().is_quorum(|who| node.is_linked(who))
+        // Only this node could send an image, so it must not break that off.
+        let needs_image = |who| core.progress(who).is_some_and(|it| it.needs_image);
+        let is_reached = |who| !self.is_stalled_follower(node, core, who) || needs_image(who);
+        !core.config().is_quorum(is_reached) && core.config().is_quorum(|who| node.is_linked(who))
     }
 }
 
@@ -133,6 +135,11 @@ impl View<'_> {
     pub(super) fn is_stalled(&self, peer: Identity) -> bool {
         self.stalls.is_stalled(self.node, self.core, peer)
     }
+
+    /// The same, but only at a leader that has given the peer time to answer.
+    pub(super) fn is_stalled_follower(&self, peer: Identity) -> bool {
+        self.stalls.is_stalled_follower(self.node, self.core, peer)
+    }
 }
 
 impl Replica {
@@ -150,11 +157,12 @@ impl Replica {
         }
     }
 
-    /// The connected followers that acknowledge no entries, if this node leads.
-    pub fn stalled_followers(&self) -> Vec<Identity> {
+    /// The connected voters that acknowledge no entries, if this node leads.
+    pub fn stalled_followers(&self) -> Vec<NodeId> {
         let Some(view) = self.stage.member().map(|it| it.view(&self.node)) else { return vec![] };
         let linked = self.node.links.values().map(|link| link.identity);
-        linked.filter(|peer| view.stalls.is_stalled_follower(view.node, view.core, *peer)).collect()
+        let voters = linked.filter(|peer| view.core.config().rank_of(*peer) > 0);
+        voters.filter(|peer| view.is_stalled_follower(*peer)).map(|peer| peer.node).collect()
     }
 }
 

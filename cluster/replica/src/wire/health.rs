@@ -42,7 +42,7 @@ const WORKERS_MAX: usize = 100;
 const WARNINGS: u8 = 4;
 
 /// The kinds of warnings, by their numbers. One with an unknown number is passed over.
-const WARNING_KINDS: [ProblemKind; 7] = [
+const WARNING_KINDS: [ProblemKind; 8] = [
     ProblemKind::WrongAddress,
     ProblemKind::Restart,
     ProblemKind::SetAside,
@@ -50,6 +50,7 @@ const WARNING_KINDS: [ProblemKind; 7] = [
     ProblemKind::Procedures,
     ProblemKind::Backup,
     ProblemKind::Memory,
+    ProblemKind::Certificate,
 ];
 
 /// The byte before the arbiter, which follows the warnings. Earlier releases stop reading here.
@@ -57,6 +58,9 @@ const ARBITER: u8 = 5;
 
 /// The byte before the statements, which follow the arbiter. Earlier releases stop reading here.
 const STATEMENTS: u8 = 6;
+
+/// The byte before the stalled followers, which come last. Earlier releases stop reading here.
+const STALLED: u8 = 8;
 
 /// No further statement is listed once they are this long. They take their room from the guests.
 const STATEMENTS_UNTIL_BYTES: usize = 3 << 10;
@@ -167,6 +171,7 @@ impl Wire for NodeHealth {
             guest_list: Vec::new(),
             workers: 0,
             worker_list: Vec::new(),
+            stalled: Vec::new(),
             statements: 0,
             statement_list: Vec::new(),
         };
@@ -190,8 +195,13 @@ fn encode_operation(health: &NodeHealth, writer: &mut Writer) {
     if opened_unix_ms.is_none() && certificates.is_empty() && guest_list.is_empty() {
         return;
     }
-    let tail =
-        [encode_warnings(health), encode_arbiter(health), encode_statements(health)].concat();
+    let tail = [
+        encode_warnings(health),
+        encode_arbiter(health),
+        encode_statements(health),
+        encode_stalled(health),
+    ]
+    .concat();
     writer.u8(OPERATION);
     opened_unix_ms.encode(writer);
     health.last_backup_unix_ms.encode(writer);
@@ -264,6 +274,15 @@ fn encode_statements(health: &NodeHealth) -> Vec<u8> {
     writer.finish()
 }
 
+fn encode_stalled(health: &NodeHealth) -> Vec<u8> {
+    let mut writer = Writer::new();
+    if !health.stalled.is_empty() {
+        writer.u8(STALLED);
+        health.stalled.encode(&mut writer);
+    }
+    writer.finish()
+}
+
 wire_struct!(StatementInfo {
     client: (encode_text, text),
     sql: (encode_text, text),
@@ -332,6 +351,10 @@ fn decode_operation(health: &mut NodeHealth, reader: &mut Reader<'_>) -> Result<
         while bool::decode(reader)? {
             health.statement_list.push(Wire::decode(reader)?);
         }
+        tag = reader.u8().ok();
+    }
+    if tag == Some(STALLED) {
+        health.stalled = decode_nodes(reader)?;
     }
     Ok(())
 }

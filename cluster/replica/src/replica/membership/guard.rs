@@ -73,12 +73,13 @@ fn voters(view: &View<'_>) -> Vec<Voter> {
     with_full_disks(members.iter().filter(|member| member.rank > 0).map(voter).collect())
 }
 
-/// As in the status: it is connected, answers, and can write to its disk.
+/// As in the status: it is connected, answers, gets its entries, and can write to its disk.
 fn works(view: &View<'_>, who: Identity) -> bool {
     let View { node, core, .. } = *view;
     let patience = (SILENT_FROM.as_millis() as Ticks).max(core.election_time());
     let answers = || core.progress(who).is_none_or(|it| node.now < it.last_heard + patience);
     (who == node.identity() || node.is_linked(who) && answers())
+        && !view.is_stalled_follower(who)
         && node.disk_troubles().all(|(ill, _)| ill != who.node)
 }
 

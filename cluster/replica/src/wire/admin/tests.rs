@@ -107,6 +107,7 @@ fn health() -> impl Strategy<Value = NodeHealth> {
                 }),
                 disk_free_bytes: Some(n[3]),
                 certificates: vec![crate::expiry::Expiry::new(ready, n[4], n[5])],
+                stalled: vec![NodeId(1)],
                 statements: 2,
                 statement_list: vec![statement(&name, &version, ready, n)],
                 workers: 1,

@@ -135,6 +135,7 @@ fn health(phase: Phase, role: Role, storage: StorageState) -> NodeHealth {
         guest_list: Vec::new(),
         workers: 0,
         worker_list: Vec::new(),
+        stalled: Vec::new(),
         statements: 0,
         statement_list: Vec::new(),
     }
