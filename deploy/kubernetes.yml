@@ -92,8 +92,9 @@ spec:
             httpGet: {path: /, port: status}
             timeoutSeconds: 5
             failureThreshold: 6
+          # It also fails while this node's vote does not count, so that no other pod is evicted.
           readinessProbe:
-            httpGet: {path: /health, port: status}
+            httpGet: {path: /ready, port: status}
             periodSeconds: 2
             timeoutSeconds: 3
           # Records and indexes get a third of the memory. A throttled leader would cause elections,

@@ -5,6 +5,7 @@
 //! | `/` | the status page |
 //! | `/metrics` | OpenMetrics, or Prometheus' text format |
 //! | `/health` | 200 while the node can commit, else 503 |
+//! | `/ready` | 200 while it can commit and its vote counts, else 503 |
 //! | `/status.json` | the figures of the page |
 //!
 //! `docs/operating/monitoring.md` is the reference. No request changes anything, and no reply holds

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender};
 use std::time::{Duration, Instant};
 
+use quorate::ClusterStatus;
 use serde_json::Value;
 
 use crate::facts::{Absence, Facts, Verdict};
@@ -33,6 +34,8 @@ pub(crate) enum Question {
     Health {
         is_strict: bool,
     },
+    /// Whether the node can commit, and its vote counts.
+    Ready,
     Document,
 }
 
@@ -90,9 +93,11 @@ fn route(request: &Request<'_>, source: &Source) -> Route<Question> {
         "/metrics" => Question::Metrics(Format::accepted(&request.accept)),
         "/health" => Question::Health { is_strict: false },
         "/health/cluster" => Question::Health { is_strict: true },
+        "/ready" => Question::Ready,
         "/status.json" => Question::Document,
         _ => {
-            let paths = "the paths are /, /metrics, /health, /health/cluster and /status.json";
+            let paths =
+                "the paths are /, /metrics, /health, /health/cluster, /ready and /status.json";
             return Route::Reply(refusal("404 Not Found", paths));
         }
     };
@@ -105,7 +110,7 @@ fn excuse(question: Question, absence: &Absence) -> Reply {
         Question::Metrics(format) => {
             reply(OK, format.content_type(), metrics::without_database(absence, format))
         }
-        Question::Health { .. } | Question::Document => {
+        Question::Health { .. } | Question::Ready | Question::Document => {
             json(UNAVAILABLE, &document::without_database(absence))
         }
     }
@@ -119,6 +124,11 @@ fn answer(question: Question, facts: Option<&Facts>) -> Reply {
         }
         (_, None) => json(UNAVAILABLE, &document::unresponsive()),
         (Question::Document, Some(facts)) => json(OK, &document::whole(facts)),
+        (Question::Ready, Some(facts)) => {
+            let counts = facts.cluster.as_ref().is_none_or(ClusterStatus::own_vote_counts);
+            let passes = counts && facts.verdict() != Verdict::Down;
+            json(if passes { OK } else { UNAVAILABLE }, &document::health(facts))
+        }
         (Question::Health { is_strict }, Some(facts)) => {
             let passes = match facts.verdict() {
                 Verdict::Ok => true,

@@ -11,7 +11,7 @@ use crate::http::{Hosts, OK, Reply, Route, Server, Site};
 use crate::source::Source;
 use crate::{Error, MonitorOptions, listen, serve, server};
 
-const PATHS: [&str; 5] = ["/", "/metrics", "/health", "/health/cluster", "/status.json"];
+const PATHS: [&str; 6] = ["/", "/metrics", "/health", "/health/cluster", "/ready", "/status.json"];
 
 #[test]
 fn an_address_beyond_loopback_is_refused_without_insecure() {

@@ -18,7 +18,7 @@ pub(super) use self::table::listed as table;
 use super::{Failure, NOT_READY, Reach, ask_status, connect, to_json};
 use crate::{SUCCESS, output};
 
-/// With `--check`: the node can commit, and some node has a problem.
+/// With `--check`: the node can commit, and the cluster is not whole.
 const DEGRADED: u8 = 5;
 
 /// `--watch` must not show an old screen for long while the node hangs.
@@ -51,7 +51,8 @@ pub(crate) struct StatusOptions {
     #[arg(long, value_name = "ADDR", env = "QUORATE_NODE")]
     node: String,
 
-    /// Exit with status 5 if the node can commit but any node has a problem
+    /// Exit with status 5 if the node can commit but any node has a problem, or the cluster
+    /// survives fewer failures than it is built for
     #[arg(long, env = "QUORATE_CHECK", value_parser = BoolishValueParser::new())]
     check: bool,
 
@@ -81,6 +82,14 @@ pub(crate) fn status(options: &StatusOptions) -> u8 {
     match status.ready {
         false => NOT_READY,
         true if options.check && !status.problems().is_empty() => DEGRADED,
+        true if options.check && status.can_lose() < Some(status.built_to_lose()) => {
+            output::note(&format!(
+                "quorate status: the check failed: the cluster is built to lose {} of its nodes, \
+                 and cannot yet. Retry in a few seconds",
+                status.built_to_lose()
+            ));
+            DEGRADED
+        }
         true => SUCCESS,
     }
 }
