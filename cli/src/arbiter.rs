@@ -46,14 +46,20 @@ const END_LIMIT: Duration = Duration::from_secs(8);
 pub(crate) struct ArbiterOptions(Vec<(&'static Key, String)>);
 
 pub(crate) fn run(options: &ArbiterOptions) -> u8 {
-    let read = ArbiterSettings::read(options.0.clone());
-    let (params, mut settings) = match read.and_then(|settings| Ok((settings.params()?, settings)))
-    {
-        Ok(read) => read,
-        Err(error) => {
-            output::note(&format!("quorate arbiter: {error}"));
-            return USAGE;
-        }
+    let refuse = |error: quorate_server::Error| {
+        output::note(&format!("quorate arbiter: {error}"));
+        USAGE
+    };
+    let mut settings = match ArbiterSettings::read(options.0.clone()) {
+        Ok(settings) => settings,
+        Err(error) => return refuse(error),
+    };
+    if !await_valid_certificate(&settings) {
+        return SUCCESS;
+    }
+    let params = match settings.params() {
+        Ok(params) => params,
+        Err(error) => return refuse(error),
     };
     let wanted = settings.take_log();
     let format = if wanted.is_json { Format::Json } else { Format::Text };
@@ -67,6 +73,24 @@ pub(crate) fn run(options: &ArbiterOptions) -> u8 {
             FAILURE
         }
     }
+}
+
+/// A clock that is set, or a renewal, mends this, and a supervisor would not restart after a wrong
+/// setting. False if a signal has ended the wait.
+fn await_valid_certificate(settings: &ArbiterSettings) -> bool {
+    let Some(why) = settings.why_not_valid() else { return true };
+    let (sender, requests) = mpsc::channel();
+    let own = sender.clone(); // the wait goes on even if no signal can be caught
+    let _signals = serve::catch_signals(move |request| own.send(request).unwrap_or_default());
+    let waiting = format!("the arbiter waits for a valid certificate: {why}");
+    output::note(&format!("quorate arbiter: {waiting}"));
+    notify::status(&waiting);
+    while settings.why_not_valid().is_some() {
+        if matches!(requests.recv_timeout(LOOK), Ok(Request::Stop)) {
+            return false;
+        }
+    }
+    true
 }
 
 fn serve(settings: &ArbiterSettings, params: &ArbiterParams) -> Result<(), Box<dyn Error>> {

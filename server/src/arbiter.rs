@@ -3,7 +3,7 @@
 
 use quorate::arbiter::{ArbiterError, ArbiterParams};
 use quorate::settings::Setting;
-use quorate::{ParamsError, TlsParams, user_secret};
+use quorate::{CertificateInfo, ParamsError, TlsParams, user_secret};
 
 use crate::credentials::{secret, takes_user_secret};
 use crate::error::Error;
@@ -71,6 +71,20 @@ impl ArbiterSettings {
     /// False if a secret came through a pipe.
     pub fn can_be_read_again(&self) -> bool {
         self.0.can_be_read_again()
+    }
+
+    /// Why the arbiter cannot show its certificate now, if that is a matter of its dates.
+    pub fn why_not_valid(&self) -> Option<String> {
+        let usual = self.0.path(TLS).map(|folder| folder.join("arbiter.pem"));
+        let file = self.0.path(CERT_FILE_PEM).map(Into::into).or(usual)?;
+        // A pipe could not be read again.
+        let dates = CertificateInfo::read(Some(&file).filter(|it| it.is_file())?).ok()?;
+        let (file, now_s) = (file.display(), crate::backups::now_s());
+        if now_s < dates.begins_unix_s {
+            return Some(format!("{file} is not valid yet. Check this machine's clock"));
+        }
+        let step = "Replace it, for example with `quorate cert renew DIR arbiter`";
+        (now_s > dates.ends_unix_s).then(|| format!("{file} has expired. {step}"))
     }
 
     /// The checked parameters. Reads the certificates and secrets.
