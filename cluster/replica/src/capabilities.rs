@@ -113,6 +113,10 @@ pub const READS_KEY_SUFFIXES: u64 = 1 << 57;
 /// entries. A peer without it never counts as stalled while it answers heartbeats.
 pub const TELLS_PROGRESS: u64 = 1 << 61;
 
+/// Capability: the application takes over a tentative claim at its pair's arbiter, and reads the
+/// request to take a node's vote before its certificate is revoked.
+pub const READS_TENTATIVE_CLAIMS: u64 = 1 << 62;
+
 /// The capabilities that this application has as a node and as an operator.
 pub const READS: u64 = READS_COMPRESSED
     | READS_LOSSES
@@ -134,5 +138,6 @@ pub const READS: u64 = READS_COMPRESSED
     | READS_TURNS
     | READS_AUTOIDS
     | READS_SCHEMA_FEATURES
+    | READS_TENTATIVE_CLAIMS
     | TELLS_PROGRESS
     | READS_WORKING;

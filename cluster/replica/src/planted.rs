@@ -73,6 +73,10 @@ pub enum ReplicaBug {
     HeartbeatsAreProgress,
     /// A follower does not report that the bytes of a long entry are arriving.
     SlowEntryIsStall,
+    /// A node claims although its certificate is revoked.
+    RevokedNodeClaims,
+    /// A node that is about to be revoked keeps its vote.
+    RevokedNodeKeepsVote,
     /// A node that was alone goes on although the other one has recovered the cluster.
     WinnerNeverHeld,
     /// A register is trusted although it shows an older record than before.

@@ -1,24 +1,34 @@
 //! A node's connection to its arbiter. One request is under way at a time, and each call blocks
 //! for a bounded time. After a failure the connection is dropped, so that no late answer can be
 //! taken for that of the next request. A swap is never sent twice.
+//!
+//! The arbiter's certificate falls under the rules for a node's: a connection ends when it is
+//! revoked or its CA is no longer trusted, and outlives its expiry.
 
+use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 use quorate_forks::Thread;
+use quorate_forks::locks::Mutex;
 use quorate_schema::bytes::{Reader, Writer};
+use rustls::pki_types::UnixTime;
 
 use super::wire::{self, Answer, PAYLOAD_BYTES_MAX, RECORD_BYTES_MAX, Request, Verdict};
 use crate::address::{Address, NetworkType};
+use crate::expiry::Expiry;
 use crate::params::Checked;
+use crate::rights::Revoked;
 use crate::secret::{Calling, Secrets};
 use crate::tls::{Tls, TlsError, Who};
-use crate::transport::{Stream, is_arbiter_greeting, socket_addrs};
+use crate::transport::{NodeCertificate, Stream, is_arbiter_greeting, socket_addrs};
 use crate::wire::{Incoming, Kind, encode_proofs};
 
-/// The longest duration of a call.
+/// The longest duration of each step of a call: dialling, the handshakes, and the request. The
+/// handshakes take three round trips, so the arbiter may be 600 ms away.
 const CALL_LIMIT: Duration = Duration::from_secs(2);
 
 /// How long a lookup may take before the addresses of the last one are used.
@@ -35,6 +45,15 @@ pub(crate) struct ArbiterClient {
     takes_all_users: bool,
     lookup: Lookup,
     link: Option<Link>,
+    pub(crate) trust: Arc<Mutex<Trust>>,
+}
+
+/// What a node's event loop and its client tell each other about the arbiter's certificate.
+#[derive(Debug, Default)]
+pub(crate) struct Trust {
+    pub(crate) revoked: BTreeSet<Revoked>,
+    /// Of the certificate on the present connection, if that was verified.
+    pub(crate) expiry: Option<Expiry>,
 }
 
 /// A connection, which the arbiter has welcomed unless [`ArbiterClient::connect`] still runs.
@@ -42,6 +61,9 @@ pub(crate) struct ArbiterClient {
 pub(super) struct Link {
     stream: Stream,
     incoming: Incoming,
+    certificate: Option<NodeCertificate>,
+    /// The [`Tls::generation`] that the certificate was judged by.
+    generation: u64,
 }
 
 /// The addresses of a name. A lookup cannot be ended, so it runs in a thread; one at a time.
@@ -63,11 +85,12 @@ impl ArbiterClient {
             secrets,
             lookup: Lookup::default(),
             link: None,
+            trust: Arc::default(),
         }
     }
 
     /// Reads the pair's record. With `Some((expected, new))` it first swaps the record if that
-    /// equals `expected`. Returns the record after the operation. Blocks for 2 s at most.
+    /// equals `expected`. Returns the record after the operation. Blocks for 8 s at most.
     ///
     /// # Errors
     ///
@@ -82,44 +105,72 @@ impl ArbiterClient {
                 "a record has at most {RECORD_BYTES_MAX} bytes of printable ASCII"
             ));
         }
-        let deadline = Instant::now() + CALL_LIMIT;
-        let request = Request { pair, swap }.encode();
+        let answer = self.ask(&Request { pair, swap }.encode(), swap.is_some());
+        let shown = self.link.as_ref().and_then(|link| link.certificate.as_ref());
+        self.trust.lock().expiry =
+            shown.map(|it| Expiry::new(false, it.info.begins_unix_s, it.info.ends_unix_s));
+        answer
+    }
+
+    fn ask(&mut self, request: &[u8], is_swap: bool) -> Answer {
         if let Some(mut link) = self.link.take()
             && link.is_open()
+            && self.still_trusts(&mut link)
         {
-            match link.ask(&request, deadline) {
+            match link.ask(request, step_deadline()) {
                 Ok(answer) => {
                     self.link = Some(link);
                     return answer;
                 }
                 // A machine that has restarted resets a connection only when it is used.
-                Err(error) if swap.is_none() && error.kind() != ErrorKind::TimedOut => {}
+                Err(error) if !is_swap && error.kind() != ErrorKind::TimedOut => {}
                 Err(error) => return Err(explain(&error)),
             }
         }
-        let mut link = self.connect(deadline)?;
-        let answer = link.ask(&request, deadline).map_err(|error| explain(&error))?;
+        let mut link = self.connect()?;
+        let answer = link.ask(request, step_deadline()).map_err(|error| explain(&error))?;
         self.link = Some(link);
         answer
     }
 
-    pub(super) fn connect(&mut self, deadline: Instant) -> Result<Link, String> {
-        let mut stream = self.dial(deadline)?;
+    fn still_trusts(&mut self, link: &mut Link) -> bool {
+        let Some(tls) = &mut self.tls else { return true };
+        tls.refresh(UnixTime::now());
+        let has_changed = link.generation != tls.generation();
+        link.generation = tls.generation();
+        !(has_changed && tls.lacks_ca_of(link.stream.chain()) || self.is_revoked(link))
+    }
+
+    fn is_revoked(&self, link: &Link) -> bool {
+        link.certificate.as_ref().is_some_and(|it| it.is_in(&self.trust.lock().revoked))
+    }
+
+    pub(super) fn connect(&mut self) -> Result<Link, String> {
+        let mut stream = self.dial(step_deadline())?;
         if !self.takes_all_users {
             stream.check_user().map_err(|error| error.to_string())?;
         }
         if let Some(tls) = &mut self.tls {
             stream = stream.secured(tls.dial(Who::Arbiter).map_err(|error| explain(&error))?);
         }
-        let mut link = Link { stream, incoming: Incoming::new() };
+        let generation = self.tls.as_ref().map_or(0, Tls::generation);
+        let mut link = Link { stream, incoming: Incoming::new(), certificate: None, generation };
         let hello = wire::encode_hello(self.secrets.offer());
         let mut calling = Calling::new(&self.secrets, &hello);
-        let greeted = link.greet(&hello, &mut calling, deadline);
+        let greeted = link.greet(&hello, &mut calling, step_deadline());
         let (kind, payload) = greeted.map_err(|error| explain(&error))?;
         let (plain, is_believed) = calling.open(&payload);
         if !is_arbiter_greeting(kind, plain) {
             let why = "a node listens at the arbiter's address. Use the address of `quorate \
                        arbiter`";
+            return Err(why.to_owned());
+        }
+        if self.tls.as_ref().is_some_and(Tls::verifies) {
+            link.certificate = NodeCertificate::of(link.stream.chain());
+        }
+        if self.is_revoked(&link) {
+            let why = "the arbiter's certificate is revoked. Give it a new one with `quorate cert \
+                       renew DIR arbiter`";
             return Err(why.to_owned());
         }
         match Verdict::decode(plain) {
@@ -241,6 +292,10 @@ impl Lookup {
             }
         }
     }
+}
+
+fn step_deadline() -> Instant {
+    Instant::now() + CALL_LIMIT
 }
 
 fn parse(address: &str, may_be_remote: bool) -> Result<Address, String> {

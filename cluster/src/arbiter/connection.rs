@@ -143,7 +143,7 @@ impl Connection {
 
     /// Whether its certificate is a node's. Always true without mutual TLS.
     fn is_certified(&self, tls: Option<&Tls>) -> bool {
-        let shown = self.stream.certificate();
+        let shown = self.stream.chain().first();
         !tls.is_some_and(Tls::is_mutual) || shown.is_some_and(|it| Who::AnyNode.is_named_by(it))
     }
 }

@@ -24,7 +24,7 @@ mod tests;
 mod wire;
 mod writer;
 
-pub(crate) use client::ArbiterClient;
+pub(crate) use client::{ArbiterClient, Trust};
 pub use params::{ArbiterError, ArbiterParams};
 pub use register::{ArbiterCounters, ArbiterStatus, PairStatus};
 pub use server::Arbiter;

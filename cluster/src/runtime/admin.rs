@@ -45,6 +45,10 @@ impl AdminRequests {
         Self { waiting: BTreeMap::new(), next_token: 1, limit_ms }
     }
 
+    pub(super) fn is_waiting(&self, token: u64) -> bool {
+        self.waiting.contains_key(&token)
+    }
+
     /// The earliest deadline of a request.
     pub(super) fn next_deadline(&self) -> Ticks {
         self.waiting.values().map(|(deadline, _)| *deadline).min().unwrap_or(Ticks::MAX)

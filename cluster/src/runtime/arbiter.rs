@@ -8,13 +8,17 @@ use std::sync::mpsc::{self, Receiver, Sender};
 use std::sync::{Arc, Weak};
 
 use quorate_forks::Thread;
+use quorate_forks::locks::Mutex;
 
 use super::Runtime;
 use super::command::Command;
 use super::shared::Shared;
-use crate::arbiter::ArbiterClient;
+use crate::arbiter::{ArbiterClient, Trust};
 use crate::error::ReloadError;
+use crate::expiry::Expiry;
+use crate::health::Warning;
 use crate::params::Checked;
+use crate::problem_kind::ProblemKind;
 use crate::replica::{ArbiterAnswer, ArbiterRequest, Input};
 use crate::tie_breaker::{Arbiter, TieBreaker};
 use crate::wall_clock::unix_ms;
@@ -25,6 +29,7 @@ pub(super) struct Asker {
     checked: Checked,
     arbiter: Option<Arbiter>,
     requests: Option<Sender<ArbiterRequest>>,
+    pub(super) trust: Arc<Mutex<Trust>>,
 }
 
 enum Way {
@@ -34,11 +39,27 @@ enum Way {
 
 impl Asker {
     pub(super) fn new(checked: &Checked) -> Self {
-        Self { checked: checked.clone(), arbiter: checked.params().arbiter.clone(), requests: None }
+        Self {
+            checked: checked.clone(),
+            arbiter: checked.params().arbiter.clone(),
+            requests: None,
+            trust: Arc::default(),
+        }
     }
 
     pub(super) fn address(&self) -> Option<&str> {
         self.arbiter.as_ref()?.address()
+    }
+
+    /// A warning if the arbiter's certificate is due, and the days that are left.
+    pub(super) fn certificate_warning(&self) -> Option<(Warning, i64)> {
+        let expiry = self.trust.lock().expiry.filter(Expiry::is_due)?;
+        let effect = if expiry.has_expired() { "so" } else { "after which" };
+        let text = format!(
+            "uses an arbiter whose certificate {expiry}, {effect} new connections to it fail. \
+             Replace it, for example with `quorate cert renew DIR arbiter`"
+        );
+        Some((Warning::new(ProblemKind::Certificate, text), expiry.days_left()))
     }
 
     fn start(&mut self, shared: &Arc<Shared>) -> std::io::Result<&Sender<ArbiterRequest>> {
@@ -47,7 +68,11 @@ impl Asker {
         }
         // A request of this iteration may be from before the arbiter was dropped.
         let way = match self.arbiter.as_ref().ok_or(std::io::ErrorKind::NotFound)? {
-            Arbiter::Address(at) => Way::Server(Box::new(ArbiterClient::new(at, &self.checked))),
+            Arbiter::Address(at) => {
+                let mut client = ArbiterClient::new(at, &self.checked);
+                client.trust = Arc::clone(&self.trust);
+                Way::Server(Box::new(client))
+            }
             Arbiter::TieBreaker(register) => Way::Program(Arc::clone(register)),
         };
         let ((sender, requests), shared) = (mpsc::channel(), Arc::downgrade(shared));
@@ -90,6 +115,9 @@ impl Runtime {
 
     fn restart_asker(&mut self) {
         self.asker.requests = None;
+        // The old thread may still report on the old arbiter.
+        let revoked = self.asker.trust.lock().revoked.clone();
+        self.asker.trust = Arc::new(Mutex::new(Trust { revoked, expiry: None }));
         self.replica.set_arbiter(self.asker.arbiter.is_some());
     }
 }

@@ -183,6 +183,8 @@ impl Runtime {
         self.report_progress();
         self.note_long_messages();
         self.checkups.note_certificates(self.own, self.certificates());
+        self.note_arbiters_certificate();
+        self.look_at_own_certificate();
         let (asked_us, has_older) = (self.now_us(), self.guests.has_older());
         let checkups = &mut self.checkups;
         let stall = checkups.begin(now);

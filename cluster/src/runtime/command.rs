@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use quorate_consensus::NodeId;
 use quorate_engine::{CommitOptions, Index, TransactionId};
 
 use super::admin::AdminReply;
@@ -58,6 +59,8 @@ pub(super) enum Command {
     Admin(AdminRequest, AdminReply),
     /// A thread has carried out the request with this token.
     AdminDone(u64, AdminAnswer),
+    /// Asks the leader to take a node's vote; the answer is false if the cluster cannot do that.
+    Demote(NodeId, Arc<Slot<bool>>),
     /// The program has read its certificates and secrets again.
     Reload(Box<Checked>, Arc<Slot<Result<(), ReloadError>>>),
     /// The program gives the node another arbiter, or none.

@@ -179,6 +179,7 @@ impl Runtime {
             }
             Command::Admin(request, reply) => return self.admin(now, request, reply),
             Command::AdminDone(token, answer) => return self.admin_answered(token, answer),
+            Command::Demote(node, slot) => return slot.fill(self.replica.demote(node)),
             Command::Reload(checked, slot) => return slot.fill(self.reload(&checked)),
             Command::SetArbiter(arbiter, slot) => return slot.fill(self.set_arbiter(arbiter)),
             Command::Arbiter(token, content) => self.arbiter_answer(token, content),

@@ -9,8 +9,9 @@
 //! Records of the kind `issuer` limit the `serial` record that follows them to those CAs. Released
 //! nodes skip them, and so refuse that serial number from every CA: too much, but never too little.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use quorate_consensus::NodeId;
 use quorate_engine::{
@@ -27,6 +28,7 @@ use crate::admin::{AdminAnswer, AdminError};
 use crate::epoch::Epoch;
 use crate::fresh::{FreshError, Freshness};
 use crate::rights::{AUDIT, Caller, REVOKED_CLASS, Revoked};
+use crate::status::ClusterStatus;
 use crate::transport::NodeCertificate;
 use crate::wall_clock::unix_ms;
 use crate::wire::READS_ROLES;
@@ -45,6 +47,9 @@ const RECORDS_MAX: u64 = 100_000;
 /// How often a revocation is tried while other ones, or schema changes, come first.
 const ATTEMPTS: usize = 32;
 
+/// How often the request to take a node's vote is repeated.
+const DEMOTE_EVERY: Duration = Duration::from_millis(20);
+
 /// How far the listener has read the list. Another epoch may have other records of equal numbers.
 #[derive(Default)]
 pub(super) struct Revocations {
@@ -53,6 +58,9 @@ pub(super) struct Revocations {
     /// With the number of the newest record.
     enforced: (Epoch, u64),
     is_unreadable: bool,
+    /// The requests at this node that may revoke its own certificate, by token. Its peer closes the
+    /// link at that commit, so this node may never learn of it.
+    pending: BTreeMap<u64, Revoked>,
 }
 
 impl Revocations {
@@ -94,7 +102,9 @@ impl Runtime {
         match revocations.changed(database) {
             Ok(Some(list)) => {
                 info!(target: AUDIT, revoked = list.len(), "enforcing a new list of revocations");
+                self.asker.trust.lock().revoked.clone_from(&list);
                 transport.set_revoked(list);
+                self.look_at_own_certificate();
             }
             // The program has closed the database, and the node ends.
             Ok(None) | Err(Error::Connect(_) | Error::Begin(_)) => {}
@@ -104,6 +114,17 @@ impl Runtime {
                 }
             }
         }
+    }
+
+    /// Keeps a node of a pair from going on by itself with a revoked certificate.
+    pub(super) fn look_at_own_certificate(&mut self) {
+        let Some(transport) = &self.transport else { return };
+        let pending = &mut self.revocations.pending;
+        // A node that has a leader and is ready would have learned of the commit.
+        if !pending.is_empty() && self.replica.status().ready {
+            pending.retain(|token, _| self.admin_requests.is_waiting(*token));
+        }
+        self.replica.set_revoked(transport.is_own_revoked(&pending.values().cloned().collect()));
     }
 
     /// Starts a thread that commits a revocation or its end, and answers the request `token`.
@@ -141,8 +162,13 @@ impl Runtime {
             Revoked::Serial(_) if is_revoked => transport.present_issuers(),
             _ => Vec::new(),
         };
-        let nodes = if is_revoked && !is_forced { transport.node_certificates() } else { vec![] };
-        let entry = Entry { subject, issuers, nodes, is_revoked, caller: caller.name.clone() };
+        let nodes = if is_revoked { transport.node_certificates() } else { vec![] };
+        if is_revoked && transport.is_own_revoked(&BTreeSet::from([subject.clone()])) {
+            self.revocations.pending.insert(token, subject.clone());
+            self.look_at_own_certificate();
+        }
+        let caller = caller.name.clone();
+        let entry = Entry { subject, issuers, nodes, is_revoked, is_forced, caller };
         let commit = move || {
             let answer = entry.commit(&shared, &database).unwrap_or_else(AdminAnswer::Refused);
             shared.tell(Command::AdminDone(token, answer));
@@ -159,9 +185,10 @@ struct Entry {
     subject: Revoked,
     /// The CAs that a serial number refers to; empty for all.
     issuers: Vec<String>,
-    /// The certificates that the quorum may rest on; empty if that is not to be checked.
+    /// The certificates that the quorum may rest on.
     nodes: Vec<(NodeId, NodeCertificate)>,
     is_revoked: bool,
+    is_forced: bool,
     caller: String,
 }
 
@@ -179,13 +206,13 @@ impl Entry {
             })?;
             if database.dictionary().class_by_name(REVOKED_CLASS).is_none() {
                 self.expect_sense(&BTreeSet::new())?;
-                self.expect_quorum(shared, &BTreeSet::new())?;
+                self.keep_quorum(shared, &BTreeSet::new())?;
                 create_class(shared, database)?;
                 continue;
             }
             let tx = connection.begin(Access::ReadWrite, Isolation::Snapshot).map_err(invalid)?;
             // Concurrent revocations conflict, so each check counts those before it.
-            self.expect_quorum(shared, &read(&tx).map_err(invalid)?)?;
+            self.keep_quorum(shared, &read(&tx).map_err(invalid)?)?;
             self.insert(&tx)?;
             let options = CommitOptions::default().acknowledge(Acknowledge::AllLive);
             let (index, confirmed) = match tx.commit_with(options) {
@@ -221,8 +248,8 @@ impl Entry {
         Err(invalid(format!("{} is not revoked", self.subject)))
     }
 
-    /// Refuses to cut off a node that the quorum needs.
-    fn expect_quorum(&self, shared: &Shared, list: &BTreeSet<Revoked>) -> Result<(), AdminError> {
+    /// Refuses to cut off a node that the quorum needs. A node of a pair first loses its vote.
+    fn keep_quorum(&self, shared: &Shared, list: &BTreeSet<Revoked>) -> Result<(), AdminError> {
         let own = BTreeSet::from([self.subject.clone()]);
         if !self.nodes.iter().any(|(_, shown)| shown.is_in(&own)) {
             return Ok(());
@@ -241,7 +268,11 @@ impl Entry {
         });
         let lost: Vec<NodeId> = lost.map(|(node, _)| *node).collect();
         let shortfall = status.shortfall_without(&lost).filter(|_| !lost.is_empty());
-        shortfall.map_or(Ok(()), |shortfall| Err(AdminError::WouldLoseQuorum(shortfall)))
+        if let Some(shortfall) = shortfall.filter(|_| !self.is_forced) {
+            return Err(AdminError::WouldLoseQuorum(shortfall));
+        }
+        let Some(node) = other_of_pair(&status, &lost) else { return Ok(()) };
+        demote(shared, node).or_else(|error| if self.is_forced { Ok(()) } else { Err(error) })
     }
 
     fn insert(&self, tx: &Transaction<'_>) -> Result<(), AdminError> {
@@ -276,6 +307,32 @@ impl Entry {
         ];
         tx.insert_values(REVOKED_CLASS, &values).map(drop).map_err(invalid)
     }
+}
+
+/// The one voter of a pair that is `lost`, unless that is this node: without its vote it would
+/// never learn the outcome of the commit. It is kept from claiming instead.
+fn other_of_pair(status: &ClusterStatus, lost: &[NodeId]) -> Option<NodeId> {
+    status.arbiter()?;
+    let voters = status.members.iter().filter(|it| it.info.qrank > 0).map(|it| it.info.node_id);
+    let (lost, kept): (Vec<_>, Vec<_>) = voters.partition(|node| lost.contains(node));
+    (lost.len() == 1 && kept.len() == 1).then(|| lost[0]).filter(|node| *node != status.node_id)
+}
+
+/// Waits until the node has no vote. Beside an older release it keeps the vote.
+fn demote(shared: &Shared, node: NodeId) -> Result<(), AdminError> {
+    let deadline = Instant::now() + shared.limits.wait / 2;
+    while shared.demote(node) {
+        let members = shared.status().ok_or(AdminError::Stopped)?.members;
+        if members.iter().all(|member| member.info.node_id != node || member.rank == 0) {
+            break;
+        }
+        if Instant::now() >= deadline {
+            let reason = format!("node {node} has not given up its vote, so nothing was revoked");
+            return Err(AdminError::NoQuorum { reason });
+        }
+        std::thread::sleep(DEMOTE_EVERY);
+    }
+    Ok(())
 }
 
 /// Tries once to add the class. The caller looks whether it is there.

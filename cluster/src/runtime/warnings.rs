@@ -12,6 +12,8 @@ use crate::problem_kind::ProblemKind;
 pub(super) struct Noted {
     while_forming: Option<Warning>,
     dropped_commits: Option<Warning>,
+    /// The days that the arbiter's certificate had left when the log last warned of it.
+    arbiter_days_left: Option<i64>,
 }
 
 impl Runtime {
@@ -37,12 +39,22 @@ impl Runtime {
         self.checkups.noted.dropped_commits = Some(Warning::new(ProblemKind::SetAside, text));
     }
 
+    /// Warns once a day while the arbiter's certificate is due.
+    pub(super) fn note_arbiters_certificate(&mut self) {
+        if let Some((warning, days_left)) = self.asker.certificate_warning()
+            && self.checkups.noted.arbiter_days_left.replace(days_left) != Some(days_left)
+        {
+            warn!("this node {}", warning.text);
+        }
+    }
+
     pub(super) fn with_warnings(&self, mut health: NodeHealth) -> NodeHealth {
         let (noted, found) = (&self.checkups.noted, &mut health.warnings);
         found.extend(noted.while_forming.clone().filter(|_| self.stamp.0 == 0));
         found.extend(noted.dropped_commits.clone());
         found.extend(self.replica.memory_warning());
         found.extend(self.clock_warnings());
+        found.extend(self.asker.certificate_warning().map(|(warning, _)| warning));
         found.extend(self.runner.overrun().filter(|_| health.hindrance.is_none()));
         let transport = self.transport.as_ref();
         if let Some(why) = transport.and_then(|it| it.tls_failure()) {

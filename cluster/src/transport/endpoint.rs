@@ -88,9 +88,9 @@ impl Stream {
         Self { socket, ..self }
     }
 
-    /// The certificate that the other end showed.
-    pub(crate) fn certificate(&self) -> Option<&CertificateDer<'static>> {
-        self.socket.chain().first()
+    /// The certificates that the other end showed, its own first.
+    pub(crate) fn chain(&self) -> &[CertificateDer<'static>] {
+        self.socket.chain()
     }
 
     /// Refuses another user at the other end of a unix socket.

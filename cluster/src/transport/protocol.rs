@@ -67,6 +67,7 @@ fn name(message: &PeerMessage) -> &'static str {
         PeerMessage::Diskless => "Diskless",
         PeerMessage::Lease(_) => "Lease",
         PeerMessage::Pair(_) => "Pair",
+        PeerMessage::Demote { .. } => "Demote",
         PeerMessage::Working => "Working",
         PeerMessage::DiskTrouble(_) => "DiskTrouble",
     }

@@ -50,7 +50,7 @@ struct Issued {
     ends_unix_s: u64,
 }
 
-/// The certificate that a node shows.
+/// The certificate that a node or an arbiter shows.
 #[derive(Debug)]
 pub(crate) struct NodeCertificate {
     pub(crate) info: CertificateInfo,
@@ -58,7 +58,7 @@ pub(crate) struct NodeCertificate {
 }
 
 impl NodeCertificate {
-    fn of(chain: &[CertificateDer<'_>]) -> Option<Self> {
+    pub(crate) fn of(chain: &[CertificateDer<'_>]) -> Option<Self> {
         Some(Self { info: CertificateInfo::of(chain.first()?).ok()?, issuers: issuers(chain) })
     }
 
@@ -124,6 +124,13 @@ impl Transport {
             _ => None,
         });
         own.chain(peers).filter_map(|(node, it)| Some((node, NodeCertificate::of(it)?))).collect()
+    }
+
+    /// Whether this node's present certificate is revoked, or will be by `pending`.
+    pub(crate) fn is_own_revoked(&self, pending: &BTreeSet<Revoked>) -> bool {
+        let mut lists = [&self.rights.revoked, pending].into_iter().filter(|list| !list.is_empty());
+        let own = || NodeCertificate::of(self.settings.tls.as_ref()?.chain());
+        lists.any(|list| own().is_some_and(|own| own.is_in(list)))
     }
 
     /// The CAs to which a serial number without an issuer refers now; empty for all issuers.

@@ -61,6 +61,7 @@ mod schema_changes;
 mod schemas;
 mod settled;
 mod sockets;
+mod stalls;
 mod support;
 mod survivors;
 mod three_nodes;

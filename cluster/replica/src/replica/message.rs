@@ -190,6 +190,12 @@ pub enum PeerMessage {
     Lease(LeaseMessage),
     /// The sender's view of its arbiter. Sent only to peers that understand it.
     Pair(PairReport),
+    /// The leader shall take a node's vote, because its certificate is about to be revoked. Sent
+    /// only to peers that understand it.
+    Demote {
+        /// That node, which may be the receiver.
+        node: NodeId,
+    },
 }
 
 /// What one node of a pair tells the other.

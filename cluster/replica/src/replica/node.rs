@@ -116,6 +116,8 @@ pub(crate) struct Node {
     pub(super) register: Register,
     /// See [`Replica::await_verdict`](super::Replica::await_verdict).
     pub(super) awaits_verdict: bool,
+    /// See [`Replica::set_revoked`](super::Replica::set_revoked).
+    pub(super) is_revoked: bool,
     pub(super) pending: Pending,
     /// The newest time given to procedures in the applied log, ms.
     pub(super) logged_time_ms: u64,
@@ -191,6 +193,7 @@ impl Node {
             rollback,
             register: Register::default(),
             awaits_verdict: false,
+            is_revoked: false,
             pending: Pending::default(),
             logged_time_ms: 0,
             procedures: Arc::default(),

@@ -10,6 +10,7 @@
 //! | key suffixes | lacks it | lacks it | the same, and SQL can do without |
 //! | leases, pairs | is as it was | lacks it until a grant | they must outlast a node's failure |
 //! | emptyings | is as it was | lacks it | single deletes do as well, up to their limit |
+//! | tentative claims | is as it was | lacks it | a claim in one step does as well |
 //! | early autoids | is as it was | has it | there is no older form to fall back on |
 //! | the default `now` | is as it was | has it, with a warning | it is used with a node down |
 //! | claims, turns, qualified votes | is as it was | has it | only connected peers matter |
@@ -32,7 +33,7 @@ use super::Replica;
 use super::node::Node;
 use crate::capabilities::{
     READS_AUTOIDS, READS_CLAIMS, READS_EMPTYINGS, READS_LEASES, READS_PATCHES,
-    READS_QUALIFIED_VOTES, READS_TURNS, TELLS_PROGRESS,
+    READS_QUALIFIED_VOTES, READS_TENTATIVE_CLAIMS, READS_TURNS, TELLS_PROGRESS,
 };
 
 /// The capabilities of the nodes that this process has met.
@@ -83,6 +84,10 @@ impl Peers {
 
     pub(super) fn tells_progress(&self, id: NodeId) -> bool {
         self.connection_has(id, TELLS_PROGRESS)
+    }
+
+    pub(super) fn knows_tentative_claims(&self, id: NodeId) -> bool {
+        self.had(id, READS_TENTATIVE_CLAIMS) == Some(true)
     }
 
     fn connection_has(&self, id: NodeId, capability: u64) -> bool {

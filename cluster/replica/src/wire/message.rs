@@ -15,7 +15,8 @@ use super::core::decode_members;
 use super::frame::FrameWriter;
 use crate::capabilities::{
     READS_CALL_LIMITS, READS_CLAIMS, READS_DISKS, READS_LEASES, READS_LOSSES, READS_PAIRS,
-    READS_QUALIFIED_VOTES, READS_QUORUM_CHECKS, READS_SCHEMA_FEATURES, READS_WORKING,
+    READS_QUALIFIED_VOTES, READS_QUORUM_CHECKS, READS_SCHEMA_FEATURES, READS_TENTATIVE_CLAIMS,
+    READS_WORKING,
 };
 use crate::codec::{Sink, Wire, wire_cases, wire_enum, wire_struct};
 use crate::procedure::CallRequest;
@@ -55,6 +56,7 @@ fn capability_for(message: &PeerMessage) -> u64 {
         PeerMessage::Fitness(_) => READS_CLAIMS,
         PeerMessage::Diskless => READS_QUALIFIED_VOTES,
         PeerMessage::Pair(_) => READS_PAIRS,
+        PeerMessage::Demote { .. } => READS_TENTATIVE_CLAIMS,
         PeerMessage::Lease(LeaseMessage::Ask { .. }) => 0, // others get it as a plain question
         PeerMessage::Lease(_) => READS_LEASES,
         _ => 0,
@@ -153,6 +155,7 @@ wire_enum!(PeerMessage, "no such message", {
     70 => Working,
     80 => Lease(said),
     90 => Pair(report),
+    95 => Demote { node },
 });
 
 wire_struct!(PairReport { is_set, register, is_stuck });

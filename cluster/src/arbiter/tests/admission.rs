@@ -138,7 +138,7 @@ fn wrong_bytes_close_their_connection_only() {
         let cut = request(b"b")[..20].to_vec();
         for payload in [request(b"\n"), request(&[b'b'; 257]), cut, vec![], vec![0; 2_000]] {
             let deadline = Instant::now() + PATIENCE;
-            let mut link = site.client_of(&params).connect(deadline).unwrap();
+            let mut link = site.client_of(&params).connect().unwrap();
             let error = link.call(wire::frame(Kind::AdminRequest, &payload), deadline).unwrap_err();
             assert_ne!(error.kind(), std::io::ErrorKind::TimedOut);
         }

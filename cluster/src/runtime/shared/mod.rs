@@ -346,6 +346,7 @@ impl Shared {
                 Command::Lock(request) => lock_requests.push(request),
                 Command::Status(slot) => slot.fill(status.clone()),
                 Command::Borrow(_, is_lent) => is_lent.fill(false),
+                Command::Demote(_, slot) => slot.fill(false),
                 Command::Change(.., slot) => slot.fill(None),
                 Command::Reload(_, slot) | Command::SetArbiter(_, slot) => {
 slot.fill(Err(ReloadError::NotListening));

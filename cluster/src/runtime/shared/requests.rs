@@ -5,6 +5,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use quorate_consensus::NodeId;
 use quorate_engine::{CommitPath, Index, Outcome, TransactionId};
 
 use super::super::admin::AdminReply;
@@ -101,6 +102,11 @@ impl Shared {
             Err(Absent::NotListening) => None,
             Err(Absent::Ended(_)) => self.inbox.lock().last_status.clone(),
         }
+    }
+
+    /// See [`Replica::demote`](crate::replica::Replica::demote).
+    pub(crate) fn demote(&self, node: NodeId) -> bool {
+        self.ask(Instant::now(), |_, slot| Command::Demote(node, slot)).unwrap_or(false)
     }
 
     /// Waits until transactions begun here see a state as fresh as asked for, and returns the

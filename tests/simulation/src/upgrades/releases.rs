@@ -58,7 +58,7 @@ impl Release {
             AskRead { .. } | ReadIndex { .. } | AskApplied { .. } | Applied { .. } => First,
             AskDisk | Disk(_) | Holds { .. } | DiskTrouble(_) => Second,
             Working | Ranks { .. } | Fitness(_) | AskClock { .. } | Clock { .. } => Third,
-            Stay(_) | Diskless | Lease(_) | Pair(_) => Current,
+            Stay(_) | Diskless | Lease(_) | Pair(_) | Demote { .. } => Current,
         }
     }
 

@@ -435,6 +435,7 @@ impl Member {
             PeerMessage::Installed { last } => self.image_installed(node, from, last),
             PeerMessage::Leave
             | PeerMessage::Stay(_)
+            | PeerMessage::Demote { .. }
             | PeerMessage::Left { .. }
             | PeerMessage::Removed
             | PeerMessage::Goodbye => self.hear_of_leaving(node, from, &message),

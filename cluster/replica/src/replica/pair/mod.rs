@@ -3,6 +3,8 @@
 //!
 //! * A node **claims** when its peer is gone, silent, stalled (`stalls`) or unable to store.
 //!   Meanwhile its requests wait, as during an election.
+//! * A claim is **tentative** until its node has read it, and the peer takes it over if it stays
+//!   so. Beside an older release a node claims in one step, as that release does.
 //! * Each node tells the other which register it has read. The leader **registers** the pair, by
 //!   logging a new generation, when both name the same register and the configuration does not, or
 //!   when a win was left unused. When both have no arbiter, it logs that.
@@ -16,7 +18,8 @@
 mod hold;
 mod status;
 
-use quorate_consensus::{Core, Identity, Input as CoreInput, Ticks};
+use quorate_consensus::{Content, Core, Identity, Input as CoreInput, Ticks};
+use quorate_planted::plant;
 
 use super::member::ROUND_MS;
 use super::message::PairReport;
@@ -36,6 +39,10 @@ const START_MS: Ticks = 1_000;
 /// How much later a node without an application claims than a peer that has one, ms.
 const RESERVE_MS: Ticks = 100;
 
+/// How long a tentative claim of the peer is left alone, ms. Each step needs a round trip to the
+/// arbiter, so if both nodes hear it, this keeps them from replacing each other's marks in turn.
+const TAKE_OVER_MS: Ticks = 200;
+
 /// How often a pair with a leader is looked at, and how often its nodes repeat their reports, ms.
 const LOOK_MS: Ticks = 200;
 const REPORT_MS: Ticks = 1_000;
@@ -48,6 +55,9 @@ pub(crate) struct Pairing {
     was_paired: bool,
     /// The peer whose link broke last, and when.
     broke: Option<(Identity, Ticks)>,
+    /// This node has written a tentative claim since it began to miss its peer. An older mark does
+    /// not show that it still hears the arbiter.
+    has_marked: bool,
     hold: Option<Hold>,
     shown: Shown,
 }
@@ -113,8 +123,11 @@ impl Pairing {
     /// What is to be sent once the core has had the [`next_input`].
     pub(super) fn settle(&mut self, view: &View<'_>, claims: bool) -> Vec<Effect> {
         let mut out = Vec::new();
+        self.has_marked &= claims;
         if view.node.register.is_idle(view.node.now) {
-            let new = next_record(view, claims);
+            let new = next_record(view, claims, self.has_marked);
+            let own = Some(view.node.identity().node);
+            self.has_marked |= claims && new.is_some_and(|new| new.claimant == own);
             if new.is_some() || self.wants_to_read(view, claims) {
                 out.push(Effect::AskArbiter(new));
             }
@@ -244,7 +257,13 @@ fn may_go_alone(view: &View<'_>) -> bool {
         Ending::Stop { .. } => view.is_cluster_stopped,
         Ending::Detach { .. } => true,
     };
-    !is_ending && !is_stuck(view) && !view.is_disputed && !view.node.register.is_overruling()
+    let is_revoked = view.node.is_revoked;
+    plant!(view.node.settings, RevokedNodeClaims, is_revoked = false);
+    !is_ending
+        && !is_revoked
+        && !is_stuck(view)
+        && !view.is_disputed
+        && !view.node.register.is_overruling()
 }
 
 /// Whether a claim would win, by the last answer of the arbiter.
@@ -298,7 +317,7 @@ fn wanted_register(view: &View<'_>) -> Option<Wanted> {
 }
 
 /// What to swap into the register, if anything.
-fn next_record(view: &View<'_>, claims: bool) -> Option<Record> {
+fn next_record(view: &View<'_>, claims: bool, has_marked: bool) -> Option<Record> {
     let View { node, core, .. } = *view;
     let register = &node.register;
     let fresh = Record::new(view.genesis.cluster_id, node.epoch, register.fresh_identity());
@@ -312,10 +331,16 @@ fn next_record(view: &View<'_>, claims: bool) -> Option<Record> {
         Found::Later(_) => return is_whole().then_some(fresh),
         Found::Own(record) => record,
     };
-    if let Some(round) = core.swap_for(&record.round, claims) {
+    let is_peers_mark = record.claimant.is_some_and(|it| it != node.identity().node);
+    if claims && is_peers_mark && node.now < register.changed_at + TAKE_OVER_MS {
+        return None;
+    }
+    if let Some(Content { round, claimant }) = next_content(view, &record, claims, has_marked) {
         let now_s = register.unix_ms(node.now).and_then(|ms| u32::try_from(ms / 1000).ok());
-        let since_unix_s = round.winner.and(now_s);
-        return Some(Record { round, since_unix_s, is_asked: false, ..record });
+        let is_same_round = round == record.round;
+        let since_unix_s =
+            if is_same_round { record.since_unix_s } else { round.winner.and(now_s) };
+        return Some(Record { round, claimant, since_unix_s, is_asked: false, ..record });
     }
     let is_alone = config.sole_voter() == Some(node.identity());
     if record.is_asked && (is_alone || core.has_committed_in_term()) {
@@ -327,7 +352,22 @@ fn next_record(view: &View<'_>, claims: bool) -> Option<Record> {
     if is_ahead && is_whole() {
         return Some(fresh);
     }
-    register.is_write_due(node.now).then_some(record)
+    register.is_write_due(node.now).then_some(Record { claimant: None, ..record })
+}
+
+/// The next step of this node's claim, or else the content that arms the pair.
+fn next_content(
+    view: &View<'_>,
+    found: &Record,
+    claims: bool,
+    has_marked: bool,
+) -> Option<Content> {
+    let View { node, core, .. } = *view;
+    if claims && peer(view).is_some_and(|peer| node.peers.knows_tentative_claims(peer.node)) {
+        let claimant = found.claimant.filter(|it| has_marked || *it != node.identity().node);
+        return core.tentative_swap_for(&Content { round: found.round, claimant });
+    }
+    core.swap_for(&found.round, claims).map(|round| Content { round, claimant: None })
 }
 
 /// Without a leader the reports are also signs of life, as no heartbeats flow.

@@ -27,6 +27,7 @@ enum Trouble {
     OtherAt(NodeId),
     NoPair,
     Older(NodeId),
+    Revoked,
     NotRegistered,
 }
 
@@ -185,6 +186,9 @@ fn trouble(view: &View<'_>, is_registered: bool) -> Option<Trouble> {
     if register.failure.is_some() {
         return Some(Trouble::Unreachable);
     }
+    if node.is_revoked {
+        return Some(Trouble::Revoked);
+    }
     let mut ranks = node.member_list.iter().map(|(_, listed)| listed.rank).filter(|rank| *rank > 0);
     let is_pair = ranks.next() == ranks.next() && ranks.next().is_none();
     if !is_pair && !is_registered {
@@ -235,6 +239,9 @@ fn describe(node: &Node, trouble: Trouble, is_alone: bool) -> String {
             "does not use its arbiter yet, because node {older} runs an older release or has not \
              connected yet. Start or upgrade that node"
         ),
+        Trouble::Revoked => "does not continue without the other node, because its certificate is \
+                             revoked. Install a new certificate"
+            .to_owned(),
         Trouble::NotRegistered => format!(
             "{STOPS}, because the pair has not registered with its arbiter. Check that both nodes \
              are ready and can reach the arbiter"

@@ -58,6 +58,8 @@ pub(super) struct Register {
     pub(super) failure: Option<String>,
     /// The bytes of `found`, which a swap must expect.
     content: Vec<u8>,
+    /// When this node first read them.
+    pub(super) changed_at: Ticks,
     /// The number of the newest request, and since when it is under way.
     token: u64,
     asked_at: Option<Ticks>,
@@ -153,7 +155,9 @@ impl Node {
         } else {
             register.failure = None;
         }
-        register.content = content;
+        if content != register.content {
+            (register.content, register.changed_at) = (content, self.now);
+        }
         match found {
             Ok(found) => register.found = found,
             Err(why) => register.fail(why.to_owned()),
@@ -227,6 +231,11 @@ impl Replica {
     /// While this is on, the node claims nothing: its quorum callback may be about to veto.
     pub fn await_verdict(&mut self, is_on: bool) {
         self.node.awaits_verdict = is_on;
+    }
+
+    /// While this is on, the node claims nothing: its peer refuses its certificate, or soon will.
+    pub fn set_revoked(&mut self, is_revoked: bool) {
+        self.node.is_revoked = is_revoked;
     }
 
     /// True while a pair is about to register with its arbiter.

@@ -3,11 +3,12 @@
 //!
 //! ```text
 //! quorate-pair cluster=HEX epoch=0.HEX register=HEX generation=3.17 alone=1@HEX since=1798761600
+//! quorate-pair cluster=HEX epoch=0.HEX register=HEX generation=4.25 alone=nobody claim=0
 //! ```
 
 use std::fmt::Write as _;
 
-use quorate_consensus::{Arbitration, EntryIndex, Identity, Term};
+use quorate_consensus::{Arbitration, EntryIndex, Identity, NodeId, Term};
 
 use crate::epoch::Epoch;
 
@@ -23,6 +24,8 @@ pub struct Record {
     pub epoch: Epoch,
     /// The generation, and who has won it.
     pub round: Arbitration,
+    /// The node that has made a tentative claim.
+    pub claimant: Option<NodeId>,
     /// When it was won, in seconds since the Unix epoch. Only people read it.
     pub since_unix_s: Option<u32>,
     /// A node is about to `recover`, unless a working node clears this first.
@@ -42,7 +45,7 @@ impl Record {
     /// The record of a register that no configuration names yet.
     pub(in super::super) fn new(cluster: u128, epoch: Epoch, register: u64) -> Self {
         let round = Arbitration { register, generation: Default::default(), winner: None };
-        Self { cluster, epoch, round, since_unix_s: None, is_asked: false }
+        Self { cluster, epoch, round, claimant: None, since_unix_s: None, is_asked: false }
     }
 
     pub(super) fn to_bytes(self) -> Vec<u8> {
@@ -56,6 +59,9 @@ impl Record {
         );
         if let Some(since) = self.since_unix_s {
             write!(text, " since={since}").expect("writes to a string");
+        }
+        if let Some(claimant) = self.claimant {
+            write!(text, " claim={claimant}").expect("writes to a string");
         }
         if self.is_asked {
             text += " asked=1";
@@ -101,6 +107,7 @@ impl Record {
                 generation: (Term(term.parse().ok()?), EntryIndex(index.parse().ok()?)),
                 winner,
             },
+            claimant: word("claim").and_then(|node| node.parse().ok()).map(NodeId),
             since_unix_s: word("since").and_then(|since| since.parse().ok()),
             is_asked: word("asked").is_some(),
         })
@@ -122,6 +129,7 @@ mod tests {
                 generation: (Term(u64::MAX >> 1), EntryIndex(u64::MAX >> 1)),
                 winner: Some(Identity::new(NODE_IDS_MAX as u32, u128::MAX)),
             },
+            claimant: Some(NodeId(NODE_IDS_MAX as u32)),
             since_unix_s: Some(u32::MAX),
             is_asked: true,
         };

@@ -190,6 +190,7 @@ fn others() -> Vec<PeerMessage> {
         PeerMessage::Join { out_as_of: entry },
         PeerMessage::Leave,
         PeerMessage::Stay(SHORTFALL),
+        PeerMessage::Demote { node: NodeId(1) },
         PeerMessage::Diskless,
         PeerMessage::Left { entry, term },
         piece(0),

@@ -37,7 +37,9 @@ pub struct Mini {
     /// How long a message takes, ms.
     pub delay_ms: u64,
     /// The arbiter's record, for nodes that have one.
-    register: Vec<u8>,
+    pub register: Vec<u8>,
+    /// The node whose requests reach the arbiter, and get no answer.
+    pub deaf_to_arbiter: Option<usize>,
     now: u64,
     outputs: Vec<Output>,
 }
@@ -147,6 +149,7 @@ impl Mini {
             hold_batches: false,
             delay_ms: 0,
             register: Vec::new(),
+            deaf_to_arbiter: None,
             now: 0,
             outputs: Vec::new(),
         }
@@ -210,6 +213,7 @@ impl Mini {
             hold_batches: false,
             delay_ms: 0,
             register: Vec::new(),
+            deaf_to_arbiter: None,
             now: 0,
             outputs: Vec::new(),
         };
@@ -462,7 +466,9 @@ impl Mini {
             }
             let (content, now) = (Ok(self.register.clone()), self.now);
             let answer = ArbiterAnswer { token, content, unix_ms: now, random: now + token };
-            self.step(node, Input::Arbiter(answer));
+            if self.deaf_to_arbiter != Some(node) {
+                self.step(node, Input::Arbiter(answer));
+            }
         }
         while !self.hold_batches && self.run_batch(node) {}
         if !self.nodes[node].holds_preparations {
