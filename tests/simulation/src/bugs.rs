@@ -96,6 +96,18 @@ pub enum Planted {
     OldWinCounts,
     /// A node that may have lost entries claims.
     CutLogClaims,
+    /// A node of a pair wins without a tentative claim.
+    ClaimedInOneStep,
+    /// A tentative claim is never taken over.
+    TentativeClaimIsFinal,
+    /// A peer that answers heartbeats never counts as stalled.
+    HeartbeatsAreProgress,
+    /// A follower does not report the arriving bytes of a long entry.
+    SlowEntryIsStall,
+    /// A node claims although it knows that it is revoked.
+    RevokedNodeClaims,
+    /// A node that is about to be revoked keeps its vote.
+    RevokedNodeKeepsVote,
     /// `recover` does not ask the arbiter.
     RecoveryBypassesArbiter,
     /// A node that was alone leads after a restart, before it has heard of newer epochs.
@@ -108,7 +120,7 @@ pub enum Planted {
 
 impl Planted {
     /// All of them, each with the number of seeds within which it must be found.
-    pub const ALL: [(Planted, u64); 50] = [
+    pub const ALL: [(Planted, u64); 56] = [
         (Planted::EarlyCommitWithoutTerm, 2_000),
         (Planted::EarlyCommitWithoutQuorum, 500),
         (Planted::StaleIncarnation, 500),
@@ -155,6 +167,12 @@ impl Planted {
         (Planted::RecoveryIgnoresLeases, 500),
         (Planted::OldWinCounts, 300),
         (Planted::CutLogClaims, 300),
+        (Planted::ClaimedInOneStep, 300),
+        (Planted::TentativeClaimIsFinal, 300),
+        (Planted::HeartbeatsAreProgress, 300),
+        (Planted::SlowEntryIsStall, 300),
+        (Planted::RevokedNodeClaims, 300),
+        (Planted::RevokedNodeKeepsVote, 300),
         (Planted::RecoveryBypassesArbiter, 300),
         (Planted::WinnerNeverHeld, 300),
         (Planted::RestoredArbiterTrusted, 300),
@@ -214,6 +232,12 @@ impl Planted {
         matches!(
             self,
             Planted::OldWinCounts
+                | Planted::ClaimedInOneStep
+                | Planted::TentativeClaimIsFinal
+                | Planted::HeartbeatsAreProgress
+                | Planted::SlowEntryIsStall
+                | Planted::RevokedNodeClaims
+                | Planted::RevokedNodeKeepsVote
                 | Planted::CutLogClaims
                 | Planted::RecoveryBypassesArbiter
                 | Planted::WinnerNeverHeld

@@ -45,10 +45,12 @@ pub(crate) enum Fault {
     LoneLink,
     /// A node's links have little bandwidth for a while.
     Narrow,
+    /// A machine is half broken for a while.
+    Gray,
 }
 
 impl Fault {
-    pub(crate) const ALL: [Fault; 16] = [
+    pub(crate) const ALL: [Fault; 17] = [
         Fault::Crash,
         Fault::Partition,
         Fault::Cut,
@@ -65,6 +67,7 @@ impl Fault {
         Fault::Hang,
         Fault::LoneLink,
         Fault::Narrow,
+        Fault::Gray,
     ];
 }
 
@@ -91,6 +94,7 @@ impl World {
             Fault::Hang => self.mix.hang_every_ms,
             Fault::LoneLink => self.mix.lone_link_every_ms,
             Fault::Narrow => self.mix.narrow_every_ms,
+            Fault::Gray => self.mix.gray_every_ms,
         }
     }
 
@@ -115,8 +119,10 @@ impl World {
             Fault::Hang => self.hang(),
             Fault::LoneLink => self.break_one_link(),
             Fault::Narrow => self.narrow_links(),
+            Fault::Gray => self.half_break_someone(),
         }
-        let may_move_lead = matches!(fault, Fault::Operator | Fault::Partition | Fault::LoneLink);
+        let may_move_lead =
+            matches!(fault, Fault::Operator | Fault::Partition | Fault::LoneLink | Fault::Gray);
         self.elections.excuses += u64::from(may_move_lead);
         self.plan_fault(fault);
         Ok(())

@@ -19,6 +19,7 @@ mod digest;
 mod disks;
 mod expiry;
 mod faults;
+mod gray;
 mod indexes;
 mod judging;
 mod leases;

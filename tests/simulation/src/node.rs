@@ -235,6 +235,8 @@ fn plant(mut settings: ReplicaSettings, bug: Option<Planted>) -> ReplicaSettings
         Some(Planted::ResentOnTimer) => Some(Bug::ResentOnTimer),
         Some(Planted::OldWinCounts) => Some(Bug::OldWinCounts),
         Some(Planted::CutLogClaims) => Some(Bug::CutLogClaims),
+        Some(Planted::ClaimedInOneStep) => Some(Bug::ClaimedInOneStep),
+        Some(Planted::TentativeClaimIsFinal) => Some(Bug::TentativeClaimIsFinal),
         _ => None,
     };
     settings.bug = match bug {
@@ -246,6 +248,10 @@ fn plant(mut settings: ReplicaSettings, bug: Option<Planted>) -> ReplicaSettings
         Some(Planted::FenceNotRemembered) => Some(ReplicaBug::FenceNotRemembered),
         Some(Planted::AllLiveIgnoresOne) => Some(ReplicaBug::AllLiveIgnoresOne),
         Some(Planted::DownNodeCounted) => Some(ReplicaBug::DownNodeCounted),
+        Some(Planted::HeartbeatsAreProgress) => Some(ReplicaBug::HeartbeatsAreProgress),
+        Some(Planted::SlowEntryIsStall) => Some(ReplicaBug::SlowEntryIsStall),
+        Some(Planted::RevokedNodeClaims) => Some(ReplicaBug::RevokedNodeClaims),
+        Some(Planted::RevokedNodeKeepsVote) => Some(ReplicaBug::RevokedNodeKeepsVote),
         Some(Planted::MemberListLostInImage) => Some(ReplicaBug::MemberListLostInImage),
         Some(Planted::OldEpochAccepted) => Some(ReplicaBug::OldEpochAccepted),
         Some(Planted::SpeaksBeforeStored) => Some(ReplicaBug::SpeaksBeforeStored),

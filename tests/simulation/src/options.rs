@@ -121,6 +121,8 @@ pub struct Mix {
     pub accept_loss_after_ms: u64,
     /// Mean time between times when a node's links carry little; 0 for none.
     pub narrow_every_ms: u64,
+    /// Mean time between two gray failures.
+    pub gray_every_ms: u64,
     /// Mean time between power cuts that strike every node; 0 for none.
     pub blackout_every_ms: u64,
     /// Mean time between disks that are copied or rolled back; 0 for never.
@@ -219,6 +221,7 @@ impl Mix {
             unstored_bytes: 0,
             lone_link_every_ms: 0,
             narrow_every_ms: 0,
+            gray_every_ms: 0,
             accept_loss_after_ms: 0,
             blackout_every_ms: 0,
             roll_back_every_ms: 0,
@@ -268,6 +271,13 @@ impl Mix {
     pub fn narrow_links_sometimes(&mut self, rng: &mut Random) {
         if rng.below(4) == 0 {
             self.narrow_every_ms = rng.between(500, 3_000);
+        }
+    }
+
+    /// In some seeds machines are half broken.
+    pub fn half_break_sometimes(&mut self, rng: &mut Random) {
+        if rng.below(5) == 0 {
+            self.gray_every_ms = rng.between(500, 3_000);
         }
     }
 

@@ -128,6 +128,10 @@ pub struct Pairs {
     pub failed_at_return: u64,
     /// Requests of operators around the moment at which the link failed.
     pub requests_at_cut: u64,
+    /// Entries that took longer than a stall to arrive.
+    pub slow_entries: u64,
+    /// Nodes whose certificate was revoked.
+    pub revocations: u64,
     /// Uses of `recover` that were refused, as the other node may work.
     pub recoveries_refused: u64,
 }
@@ -306,6 +310,10 @@ pub struct Report {
     pub pairs: Pairs,
     /// Counts of runs with older releases.
     pub upgrades: Upgrades,
+    /// Machines that were half broken.
+    pub gray_failures: u64,
+    /// Those beside which the others had to commit, after the storm.
+    pub gray_trials: u64,
     /// Runs in liveness mode.
     pub liveness: u64,
     /// Changes of the leader that the core saw in liveness mode.
@@ -402,7 +410,8 @@ impl Report {
             "replays" | "links_ended" | "half_open" | "cuts" => 100,
             "early_commits" | "leader_changes" | "odd_messages" => 100,
             "conflicts" | "losers_seen" | "partitions" | "crashes" | "images_cut" => 50,
-            "held_up" | "jobs_without_memory" => 20,
+            "held_up" | "jobs_without_memory" | "gray_failures" => 20,
+            "gray_trials" => 5,
             "jumps" | "bursts" | "doubles" | "chains" | "doubles_refused" => 20,
             "truncations" | "early_commits_ahead" | "in_doubt" | "no_quorum" | "pauses" => 20,
             "vetoes" | "detaches" | "in_doubt_settled" | "long_jobs" => 20,
@@ -457,6 +466,7 @@ impl Report {
             held_up jumps segments cut_bytes corrupted replays links_ended half_open dependencies
             judged_twice member_list_changes ranks_changed nodes_added nodes_removed transfers_done
             operators_refused reborn liveness core_elections expired site_writes longest_gap_ms
+            gray_failures gray_trials
         };
         fields.extend(self.epochs.fields_mut().into_iter().chain(self.disks.fields_mut()));
         fields.extend(self.leases.fields_mut().into_iter().chain(self.pairs.fields_mut()));
@@ -507,6 +517,8 @@ impl Pairs {
             "arbiter_crashes" | "arbiter_cuts" | "settings_changed" => 50,
             "records_lost" | "requests_at_cut" => 20,
             "swaps_after_error" | "records_restored" | "failed_at_return" => 10,
+            "revocations" => 10,
+            "slow_entries" => 3,
             "recoveries" | "recoveries_refused" => 5,
             _ => 0,
         }
@@ -525,6 +537,8 @@ impl Pairs {
             ("settings_changed", &mut self.settings_changed),
             ("failovers", &mut self.failovers),
             ("over_half_a_second", &mut self.over_half_a_second),
+            ("slow_entries", &mut self.slow_entries),
+            ("revocations", &mut self.revocations),
             ("failed_at_return", &mut self.failed_at_return),
             ("requests_at_cut", &mut self.requests_at_cut),
             ("recoveries_refused", &mut self.recoveries_refused),

@@ -287,20 +287,29 @@ impl World {
         let Some(end) = process.up.get(&(to.node.0 as usize)) else { return };
         assert_eq!(end.peer, to, "sent to an incarnation that is not linked");
         let (link, peer) = (end.link, end.slot);
-        let by_bulk = message.is_acknowledgement() && self.rng.below(2) == 0;
+        // The real transport answers by the bulk connection only while that brings messages.
+        let by_bulk = message.is_acknowledgement()
+            && self.rng.below(2) == 0
+            && !self.gray.drops_large_packets(slot, peer);
         let channel = if by_bulk { Channel::Bulk } else { message.channel() };
         let connection_epoch = connection_epoch(link, channel);
         let stamp = Stamp { connection_epoch, ..process.stamp };
         let frame = framed(end.release.reads(), message, stamp);
         self.digest.add(&[self.now, slot as u64, peer as u64], &frame);
         self.note_transfer(slot, peer, message);
+        let path = (link, slot, channel);
+        let Some(frame) = self.hold_up(path, peer, frame) else { return };
         if self.mix.harsh {
             return self.send_harshly((from, slot), (to, peer), (link, channel), message, frame);
         }
         if self.mix.replay > 0 {
             self.network.remember(slot, peer, channel, &frame);
         }
-        let path = (link, slot, channel);
+        let has_entries = message.channel() == Channel::Bulk;
+        let Some(frame) = (if has_entries { self.trickle(path, frame) } else { Some(frame) })
+        else {
+            return;
+        };
         for mut segment in self.cut_up(frame) {
             if self.rng.chance(self.mix.corrupt) && !self.spared(slot, peer) {
                 let bit = self.rng.below(8 * segment.bytes.len() as u64);
@@ -311,7 +320,7 @@ impl World {
             }
             let delay = self.network.delay(&mut self.rng, &self.mix, self.now, (slot, peer));
             let delay = delay + self.time_on_wire(path, peer, segment.bytes.len());
-            self.put(path, segment, delay);
+            self.put(path, segment, delay + self.gray.lateness_ms(peer));
         }
     }
 
@@ -326,7 +335,7 @@ impl World {
         segments
     }
 
-    fn put(&mut self, path: Path, segment: Segment, delay: u64) {
+    pub(crate) fn put(&mut self, path: Path, segment: Segment, delay: u64) {
         self.report.segments += 1;
         if let Some(at) = self.network.push(path, segment, self.now + delay) {
             self.at(at, Event::Arrive { path });
@@ -355,6 +364,9 @@ impl World {
         end.heard = now;
         let peer = end.peer;
         let (messages, wrong) = end.read(channel, &segment, process.stamp, bug)?;
+        if channel != Channel::Control && end.incoming[slot_of(channel)].has_part() {
+            process.replica.note_arriving(peer);
+        }
         for message in messages {
             let still = self.nodes[to].as_ref().and_then(|process| process.up.get(&node));
             if still.is_none_or(|end| end.link != link) {
@@ -404,6 +416,7 @@ impl World {
         let (_, decoded) = decode_alone(&frame).expect("encoded just now");
         assert_eq!(decoded, *message, "encoded and decoded");
         let delay = self.network.delay(&mut self.rng, &self.mix, self.now, (slot, peer));
+        let delay = delay + self.gray.lateness_ms(peer);
         let nothing = Segment { bytes: Vec::new(), tainted: false };
         let path = (link, slot, channel);
         let Some(at) = self.network.push(path, nothing, self.now + delay) else { return };

@@ -24,6 +24,7 @@ use crate::digest::Digest;
 use crate::disks::Machine;
 use crate::expiry::Clocks;
 use crate::faults::Fault;
+use crate::gray::GrayLinks;
 use crate::leases::Leases;
 use crate::network::{LinkId, Network, Path};
 use crate::node::Process;
@@ -71,6 +72,7 @@ pub(crate) enum Event {
     EndDouble { slot: usize },
     Sweep,
     HealNode { slot: usize },
+    Flap { slot: usize },
     LoseMajority,
     Recover,
     EndApart,
@@ -111,6 +113,7 @@ pub(crate) struct World {
     pub(crate) lives: Vec<u64>,
     pub(crate) network: Network,
     pub(crate) bandwidth: Bandwidth,
+    pub(crate) gray: GrayLinks,
     /// The nodes that a power cut has killed, and that do not start yet.
     pub(crate) dead: BTreeSet<usize>,
     pub(crate) history: History,
@@ -145,6 +148,7 @@ impl World {
         mix.lose_majority_sometimes(&mut seeded(!seed));
         mix.break_lone_links_sometimes(&mut seeded(seed.rotate_left(8)));
         mix.narrow_links_sometimes(&mut seeded(seed.rotate_left(12)));
+        mix.half_break_sometimes(&mut seeded(seed.rotate_left(26)));
         // The budgets of the planted bugs count seeds in which all nodes have programs.
         if seed.is_multiple_of(9) && options.bug.is_none() {
             mix.take_programs(&mut seeded(seed.rotate_left(20)));
@@ -180,6 +184,7 @@ impl World {
             lives: vec![0; 2 * count],
             network: Network::default(),
             bandwidth: Bandwidth::default(),
+            gray: GrayLinks::default(),
             dead: BTreeSet::new(),
             history: History::default(),
             waits: Waits::default(),
@@ -202,6 +207,7 @@ impl World {
 
     /// Ends partitions, all or those around a node: messages that waited go on, nodes dial again.
     fn heal(&mut self, around: Option<usize>) {
+        self.heal_gray(around);
         for (path, count) in self.network.heal(around) {
             for _ in 0..count {
                 let wait = self.rng.between(1, 40);
@@ -293,6 +299,7 @@ impl World {
             Event::Sweep => self.sweep()?,
             Event::Isolate { slot } => self.isolate(slot),
             Event::HealNode { slot } => self.heal(Some(slot)),
+            Event::Flap { slot } => self.flap(slot),
             Event::Heal => self.heal(None),
             Event::LoseMajority => self.lose_majority(),
             Event::Recover => self.recover()?,

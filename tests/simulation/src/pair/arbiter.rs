@@ -9,6 +9,7 @@ use quorate_consensus::Arbitration;
 use quorate_replica::replica::{ArbiterAnswer, ArbiterRequest, Input, Record};
 
 use super::PairEvent;
+use crate::gray::Gray;
 use crate::world::{Event, World};
 
 /// When a node's client gives up on a request, ms.
@@ -154,10 +155,11 @@ impl World {
 
     /// A request reaches its arbiter, if that is up and in reach.
     pub(super) fn serve(&mut self, mut call: Call) -> Result<(), String> {
+        let is_mute = self.gray.is(call.slot, Gray::Mute);
         let (now, slot, pair) = (self.now, call.slot, self.pair_mut());
         pair.ways[slot].swaps -= u32::from(call.request.swap.is_some());
         let arbiter = &mut pair.arbiters[call.arbiter];
-        if now < arbiter.down_until.max(pair.ways[slot].cut_until) {
+        if is_mute || now < arbiter.down_until.max(pair.ways[slot].cut_until) {
             self.fail(&mut call);
             return Ok(());
         }
@@ -171,7 +173,7 @@ impl World {
             self.swapped(&call, &content)?;
         }
         if !call.has_failed {
-            let wait = self.time_to_arbiter();
+            let wait = self.time_to_arbiter() + self.gray.lateness_ms(slot);
             self.after(wait, Event::Pair(PairEvent::Answer(call, Ok(content))));
         }
         Ok(())
@@ -183,6 +185,13 @@ impl World {
         call: Call,
         content: Result<Vec<u8>, String>,
     ) -> Result<(), String> {
+        if content.is_ok() && self.gray.is(call.slot, Gray::Deaf) {
+            let error = Err("no answer".to_owned());
+            self.after(CALL_LIMIT_MS, Event::Pair(PairEvent::Answer(call, error)));
+            let (until, pair) = (self.now + CALL_LIMIT_MS, self.pair_mut());
+            pair.troubled_until = pair.troubled_until.max(until);
+            return Ok(());
+        }
         let (slot, token, random) = (call.slot, call.request.token, self.pair_mut().rng.bits());
         let is_same = self.lives[slot] == call.life;
         let Some(process) = self.nodes[slot].as_mut().filter(|_| is_same) else { return Ok(()) };

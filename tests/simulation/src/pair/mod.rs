@@ -2,13 +2,15 @@
 //!
 //! `arbiter` is the register and the way to it. `mishaps` are its faults in the storm, beside those
 //! of every run. `dispensable` says when a node may lose its data. After the storm, `trials` strike
-//! a pair that is ready with one fault at a time, and `overruling` tries `recover` on it.
+//! a pair that is ready with one fault at a time, `overruling` tries `recover` on it, and
+//! `half_broken` a slow entry and a revocation.
 //!
 //! The usual checkers judge that the nodes never commit apart and lose no commit. They take a swap
 //! that the arbiter has really stored in place of the other node's vote.
 
 mod arbiter;
 mod dispensable;
+mod half_broken;
 mod mishaps;
 mod overruling;
 mod trials;

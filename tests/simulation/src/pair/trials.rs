@@ -11,6 +11,7 @@ use quorate_replica::replica::{Input, Phase};
 use super::arbiter::CALL_LIMIT_MS;
 use crate::disks::Loss;
 use crate::faults::SILENCE_MS;
+use crate::gray::{Gray, LATE_MS, STALL_MS};
 use crate::node::Process;
 use crate::world::{Event, World};
 
@@ -20,10 +21,10 @@ const TRIALS: usize = 3;
 const AFTERMATH_MS: u64 = 6_000;
 
 /// The promised time until a node commits again, by the slowest clock, ms.
-const FAILOVER_MS: u64 = 1_000;
+pub(super) const FAILOVER_MS: u64 = 1_000;
 
 /// The messages and the syncs that may follow each other until then.
-const HOPS: u64 = 8;
+const HOPS: u64 = 10;
 
 /// How long a disk may give no answer before its node counts as stuck, ms.
 const OVERDUE_MS: u64 = 2_000;
@@ -60,6 +61,8 @@ pub(super) enum Blow {
     HungDisk,
     /// The same, right after its last hang.
     HungAgain,
+    /// Its machine is half broken.
+    Gray(Gray),
 }
 
 const OF_LINKS: [Blow; 3] = [Blow::Cut, Blow::Silence, Blow::OneWay];
@@ -92,7 +95,7 @@ impl World {
         Ok(())
     }
 
-    fn start_clients(&mut self) {
+    pub(crate) fn start_clients(&mut self) {
         self.rolling.begin_load(self.report.acknowledged);
         for slot in 0..self.nodes.len() {
             self.after(1, Event::Client { slot, life: self.lives[slot] });
@@ -103,7 +106,9 @@ impl World {
         self.start_clients();
         self.run_for(20, 500)?;
         let are_synced = self.mix.is_sync && voters.iter().all(|slot| self.has_disk(*slot));
-        match self.pair_mut().rng.below(14) {
+        match self.pair_mut().rng.below(20) {
+            17 if !self.mix.harsh => self.pass_slow_entry(voters)?,
+            18..=19 => self.revoke(voters)?,
             0 => self.do_without_arbiter(voters)?,
             1 => self.restore_after_win(voters)?,
             2..=3 => self.meddle(voters)?,
@@ -144,6 +149,7 @@ impl World {
     fn choose_blow(&mut self, [victim, other]: [usize; 2]) -> Blow {
         let mut blows = vec![Blow::Kill, Blow::Restart, Blow::Stop, Blow::Pause];
         blows.extend(OF_LINKS);
+        blows.extend(Gray::ALL.map(Blow::Gray));
         blows.extend(self.has_disk(other).then_some(Blow::Blackout));
         blows.extend(self.has_disk(victim).then_some(Blow::HungDisk));
         blows.extend((self.has_disk(victim) && self.mix.is_sync).then_some(Blow::FullDisk));
@@ -160,6 +166,9 @@ impl World {
             Blow::HungAgain => FAILOVER_MS + OVERDUE_AGAIN_MS,
             Blow::Blackout => FAILOVER_MS + START_MS,
             Blow::Restart => FAILOVER_MS + self.backlog_ms(voters),
+            Blow::Gray(Gray::Mute) => FAILOVER_MS,
+            Blow::Gray(Gray::Late) => FAILOVER_MS + 4 * LATE_MS,
+            Blow::Gray(_) => FAILOVER_MS + STALL_MS,
             _ => FAILOVER_MS,
         };
         let delays_ms = HOPS * (self.mix.delay_ms + self.mix.sync_ms);
@@ -181,7 +190,7 @@ impl World {
         if is_narrow { other.saturating_sub(own) * round_trip_ms } else { 0 }
     }
 
-    fn deal(
+    pub(super) fn deal(
         &mut self,
         blow: Blow,
         [victim, other]: [usize; 2],
@@ -206,6 +215,11 @@ impl World {
                 self.restart(other)?;
             }
             Blow::Pause => self.pause_for(victim, length_ms),
+            Blow::Gray(gray) => {
+                self.half_break(victim, gray);
+                let (until, pair) = (self.now + 4 * SILENCE_MS, self.pair_mut());
+                pair.troubled_until = pair.troubled_until.max(until);
+            }
             Blow::FullDisk => self.refuse_writes(victim),
             Blow::HungDisk | Blow::HungAgain => self.machines[victim].hangs_until = u64::MAX,
             Blow::Cut | Blow::Silence | Blow::OneWay => {
@@ -230,7 +244,7 @@ impl World {
     }
 
     /// Waits until a transaction is acknowledged that has not begun yet. Returns the time, ms.
-    pub(super) fn commit_within(&mut self, limit_ms: u64) -> Result<u64, String> {
+    pub(crate) fn commit_within(&mut self, limit_ms: u64) -> Result<u64, String> {
         self.rolling.begin_load(self.report.acknowledged);
         let (since, first) = (self.now, self.history.count());
         let commits = |world: &World| world.history.has_acknowledged_from(first);
@@ -238,7 +252,7 @@ impl World {
         if commits(self) {
             return Ok(self.now - since);
         }
-        Err(format!("the pair commits nothing for {limit_ms} ms: {}", self.describe()))
+        Err(format!("nothing is committed for {limit_ms} ms: {}", self.describe()))
     }
 
     fn do_without_arbiter(&mut self, voters: [usize; 2]) -> Result<(), String> {
@@ -372,7 +386,7 @@ impl World {
             .find(|it| self.core_at(it[0]).is_some_and(is_alone))
     }
 
-    pub(super) fn core_at(&self, slot: usize) -> Option<&Core> {
+    pub(crate) fn core_at(&self, slot: usize) -> Option<&Core> {
         self.nodes[slot].as_ref()?.replica.core()
     }
 }

@@ -77,6 +77,7 @@ impl World {
         self.prove_leases()?;
         self.expire_all()?;
         self.try_pair()?;
+        self.try_gray(seed)?;
         self.restart_in_turn(seed)?;
         self.become_whole()?;
         if self.strike_twice(seed)? {

@@ -1,0 +1,70 @@
+//! Trials in which the wrong node must not go on: a slow entry, and a revocation.
+
+use quorate_consensus::{Core, NodeId, Role};
+use quorate_replica::replica::Input;
+
+use super::trials::{Blow, FAILOVER_MS};
+use crate::gray::STALL_MS;
+use crate::world::World;
+
+/// How long the sound node cannot reach the arbiter after a revocation, ms. It would lose a race.
+const DISADVANTAGE_MS: u64 = 1_500;
+
+impl World {
+    /// One entry takes longer to arrive than a stall may last. The pair must stay as it is.
+    pub(super) fn pass_slow_entry(&mut self, voters: [usize; 2]) -> Result<(), String> {
+        let leads = |slot: &usize| self.core_at(*slot).is_some_and(|it| it.role() == Role::Leader);
+        let Some(leader) = voters.into_iter().find(leads) else { return Ok(()) };
+        let round = |world: &World| world.pair().arbiters[0].record().map(|it| it.round);
+        let before = round(self);
+        self.gray.slow_down_next_entry(leader);
+        self.run_for(2 * STALL_MS, 2 * STALL_MS)?;
+        self.report.pairs.slow_entries += 1;
+        if round(self) != before {
+            return Err(format!("a slow entry was taken for a stall: {}", self.describe()));
+        }
+        self.commit_within(FAILOVER_MS).map(drop)
+    }
+
+    /// The first voter's certificate is revoked, by a request at either node. The handshake then
+    /// keeps the two apart.
+    pub(super) fn revoke(&mut self, [revoked, sound]: [usize; 2]) -> Result<(), String> {
+        let is_own_request = self.pair_mut().rng.below(2) == 0;
+        if is_own_request {
+            self.set_revoked(revoked, true);
+        } else {
+            self.demote(revoked, sound)?;
+        }
+        self.cut_from_arbiter(sound, self.now + DISADVANTAGE_MS);
+        self.deal(Blow::Cut, [revoked, sound], 0)?;
+        let wait_ms =
+            if is_own_request { DISADVANTAGE_MS + super::arbiter::CALL_LIMIT_MS } else { 0 };
+        self.commit_within(2 * FAILOVER_MS + wait_ms)?;
+        if self.winner_first([revoked, sound]) != Some([sound, revoked]) {
+            return Err(format!("the revoked node {revoked} goes on: {}", self.describe()));
+        }
+        self.report.pairs.revocations += 1;
+        self.set_revoked(revoked, false);
+        Ok(())
+    }
+
+    fn demote(&mut self, demoted: usize, asked: usize) -> Result<(), String> {
+        let is_alone = |it: &Core| it.committed_config().1.sole_voter() == Some(it.identity());
+        let deadline = self.now + 2 * FAILOVER_MS;
+        while !self.core_at(asked).is_some_and(is_alone) {
+            if self.now >= deadline {
+                return Err(format!("node {demoted} keeps its vote: {}", self.describe()));
+            }
+            if let Some(process) = &mut self.nodes[asked] {
+                process.replica.demote(NodeId(demoted as u32));
+            }
+            self.step(asked, Input::Flush)?;
+            self.run_for(20, 20)?;
+        }
+        Ok(())
+    }
+
+    fn set_revoked(&mut self, slot: usize, is_revoked: bool) {
+        self.nodes[slot].iter_mut().for_each(|process| process.replica.set_revoked(is_revoked));
+    }
+}
