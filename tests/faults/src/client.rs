@@ -95,6 +95,17 @@ pub fn prepare(database: &Database, work: &Work) -> Result<()> {
     prepared.map_err(Trouble::doing("preparing"))
 }
 
+/// Tries once to commit 4 KiB that cannot be compressed, under a key that no client reads.
+pub fn commit_large(database: &Database) {
+    let Ok(mut connection) = database.connect() else { return };
+    let mut random = Random::new(now_ns());
+    let key = Value::Unsigned(random.bits() | 1 << 63);
+    let values = Value::List((0..512).map(|_| Value::Unsigned(random.bits())).collect());
+    let values = [("key", key), ("values", values)];
+    // The fault may leave it in doubt.
+    let _ = connection.transact(Isolation::Snapshot, |it| it.insert_values("Series", &values));
+}
+
 /// The state that clients share with their node.
 #[derive(Debug, Default)]
 pub struct Control {

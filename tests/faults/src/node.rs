@@ -181,6 +181,10 @@ impl Node {
                 self.operate(&errand)?;
                 self.done();
             }
+            Command::CommitLarge => {
+                let database = self.database.clone();
+                thread::spawn(move || client::commit_large(&database));
+            }
             Command::Rest => {
                 self.control.rest.store(true, Ordering::Relaxed);
                 for client in self.clients.drain(..) {
@@ -209,6 +213,8 @@ impl Node {
                 Errand::Rank(node, rank) => operator.set_rank(NodeId(*node), *rank).map(|_| ()),
                 Errand::Lead(node) => operator.transfer_leadership(NodeId(*node)),
                 Errand::Recover => operator.recover().map(|_| ()),
+                Errand::RecoverInVain if operator.recover().is_err() => Ok(()),
+                Errand::RecoverInVain => return Err(Trouble::new("`recover` was not refused")),
             };
             let passes = |error: &AdminError| {
                 let unchanged = matches!(

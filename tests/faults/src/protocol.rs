@@ -96,6 +96,8 @@ pub enum Errand {
     Lead(u32),
     /// Form the cluster again from the node that is asked.
     Recover,
+    /// The same by mistake, which must be refused.
+    RecoverInVain,
 }
 
 /// From the conductor to a node.
@@ -118,6 +120,8 @@ pub enum Command {
     },
     /// Carry out an operator's request as soon as possible. Answered by [`Report::Done`].
     Operate(Errand),
+    /// Begin a commit that fills several packets. Its outcome does not matter.
+    CommitLarge,
     /// Let the clients finish their operations, and start no more. Answered by [`Report::Done`].
     Rest,
     /// Wait until this log index is visible. Answered by [`Report::Reached`].

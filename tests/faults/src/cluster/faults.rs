@@ -93,6 +93,15 @@ impl Cluster {
         self.ousted.as_mut().map_or(Ok(()), |process| process.signal(Signal::SIGCONT))
     }
 
+    /// Has the node begin a commit that fills several packets.
+    ///
+    /// # Errors
+    ///
+    /// If the node is dead.
+    pub fn commit_large(&mut self, node: usize) -> Result<()> {
+        self.send(node, &Command::CommitLarge)
+    }
+
     /// Delays all packets to and from the node.
     ///
     /// # Errors

@@ -8,6 +8,7 @@ use super::table::Outage;
 use super::{NODES, Plan, Stage};
 use crate::cluster::Storage;
 use crate::history::now_ns;
+use crate::protocol::Errand;
 use crate::{Result, Trouble};
 
 /// How long a fault lasts after the survivor's first commit, ms. The other node may still read.
@@ -21,6 +22,9 @@ const RETURN_DELAY: Duration = Duration::from_millis(10);
 
 /// From the returning node's link to the next fault, ms: about a dozen delayed round trips.
 const RETURN_MS: (u64, u64) = (0, 250);
+
+/// The delay of a slow machine's packets, each way. That is more than the election timeout.
+const LATE: Duration = Duration::from_millis(400);
 
 /// Gets the leader, and returns the outage if a node must go on.
 type Inflict = fn(&mut Stage, usize) -> Result<Option<Outage>>;
@@ -44,6 +48,11 @@ pub(super) const ALL: &[Fault] = &[
     fault("cut link", 1, cut),
     fault("isolate leader", 1, |stage, leader| isolate(stage, leader).map(Some)),
     fault("isolate follower", 1, |stage, leader| isolate(stage, other(leader)).map(Some)),
+    fault("gray, deaf", 1, deaf),
+    fault("gray, mute", 1, mute),
+    fault("gray, small packets", 1, small_packets),
+    fault("late bytes", 2, late_bytes),
+    fault("cut link, recover", 1, recover_at_loser),
     fault("return, SIGKILL returner", 2, kill_returner),
     Fault { needs_disks: true, ..fault("return, SIGKILL winner", 3, kill_winner) },
     fault("return, cut link", 2, cut_return),
@@ -117,6 +126,50 @@ fn cut(stage: &mut Stage, _: usize) -> Result<Option<Outage>> {
 fn isolate(stage: &mut Stage, node: usize) -> Result<Outage> {
     let outage = stage.survive(&[other(node)], |stage| stage.cluster.lab().isolate(node))?;
     hold_cut(stage, outage)
+}
+
+/// The node's claim reaches the arbiter, and no answer reaches the node.
+fn deaf(stage: &mut Stage, _: usize) -> Result<Option<Outage>> {
+    let node = *stage.random.pick(&NODES);
+    let outage = stage.survive(&[other(node)], |stage| stage.cluster.lab().make_deaf(node))?;
+    stage.hold(AFTER_MS)?;
+    Ok(Some(outage))
+}
+
+fn mute(stage: &mut Stage, _: usize) -> Result<Option<Outage>> {
+    let node = *stage.random.pick(&NODES);
+    let outage = stage.survive(&[other(node)], |stage| stage.cluster.lab().make_mute(node))?;
+    stage.hold(AFTER_MS)?;
+    Ok(Some(outage))
+}
+
+/// Heartbeats pass, and the leader's next large entry does not.
+fn small_packets(stage: &mut Stage, leader: usize) -> Result<Option<Outage>> {
+    let outage = stage.survive(&NODES, |stage| {
+        stage.cluster.lab().drop_large_packets(&NODES)?;
+        stage.cluster.commit_large(leader)
+    })?;
+    stage.hold(AFTER_MS)?;
+    Ok(Some(outage))
+}
+
+/// The pair may go on whole or with one node, as long as it commits.
+fn late_bytes(stage: &mut Stage, _: usize) -> Result<Option<Outage>> {
+    let (node, from_ns) = (*stage.random.pick(&NODES), now_ns());
+    stage.cluster.delay(node, LATE)?;
+    let in_place_ns = now_ns();
+    let survivor = stage.until("no node commits", |views| {
+        NODES.into_iter().find(|node| views[*node].committed_ns > in_place_ns)
+    })?;
+    stage.hold(AFTER_MS)?;
+    Ok(Some(Outage { survivor, from_ns, in_place_ns }))
+}
+
+/// An operator takes the node that lost for the last one.
+fn recover_at_loser(stage: &mut Stage, _: usize) -> Result<Option<Outage>> {
+    let outage = stage.survive(&NODES, part)?;
+    stage.cluster.operate(other(outage.survivor), Errand::RecoverInVain)?;
+    hold_cut(stage, outage).map(Some)
 }
 
 fn kill_returner(stage: &mut Stage, _: usize) -> Result<Option<Outage>> {
