@@ -44,6 +44,7 @@ def test_the_page_leads_from_two_machines_to_a_survived_failure(site):
         site.quorate(*words)
     for machine, (command, *words) in zip(machines, commands(starts), strict=True):
         assert command == machine.command
+        words[words.index("--listen") + 1] = machine.address
         machine.arguments = [*words, "--status", machine.status]
         machine.start()
     exports, first = first.split("\n", 1)
