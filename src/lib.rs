@@ -184,12 +184,13 @@ pub use quorate_cluster::{
     ClusterMember, ClusterNodeParams, ClusterParams, ClusterStatus, Connection, Counters,
     Credentials, Database, Denied, Durability, DurabilityMode, DurableError, Epoch, Expiry,
     FreshError, Freshness, GuestError, GuestInfo, GuestOptions, GuestStatus, Hindrance, Hindrances,
-    Key, KeyError, Latency, ListenerHandle, LogError, MpiError, NetworkType, NewFile, NodeHealth,
-    NodeId, NodeInfo, NotifyCallback, OpenError, Opening, OpeningStep, Options, OutcomeError,
-    ParamsError, Phase, Problem, ProblemKind, Progress, QueueOptions, QuorumCallback, QuorumReason,
-    REVOKED_CLASS, RUN_LIMIT, Recovery, RejectReason, ReloadError, RestoreError, Revoked, Role,
-    SettingError, ShareError, Shortfall, StoppedNode, StorageState, TieBreaker, TlsParams,
-    UnknownRole, UserRole, VerifyMode, WaitingFor, change_key, stored_schema, user_secret,
+    Key, KeyError, Latency, LeaseStatus, ListenerHandle, LogError, MpiError, NetworkType, NewFile,
+    NodeHealth, NodeId, NodeInfo, NotifyCallback, OpenError, Opening, OpeningStep, Options,
+    OutcomeError, ParamsError, Phase, Problem, ProblemKind, Progress, QueueOptions, QuorumCallback,
+    QuorumReason, REVOKED_CLASS, RUN_LIMIT, Recovery, RejectReason, ReloadError, RestoreError,
+    Revoked, Role, SettingError, ShareError, Shortfall, StoppedNode, StorageState, TieBreaker,
+    TlsParams, UnknownRole, UserRole, VerifyMode, WaitingFor, change_key, stored_schema,
+    user_secret,
 };
 
 // For the crates that are built on this one.

@@ -77,7 +77,9 @@ pub use expiry::Expiry;
 pub use fresh::{FreshError, Freshness};
 #[doc(hidden)]
 pub use health::StatementInfo;
-pub use health::{ArbiterStatus, GuestInfo, Hindrance, Latency, NodeHealth, StorageState};
+pub use health::{
+    ArbiterStatus, GuestInfo, Hindrance, Latency, LeaseStatus, NodeHealth, StorageState,
+};
 #[doc(hidden)]
 pub use leader_locks::{LOCK_SERVICE, LockHolder};
 pub use limits::{NODES_MAX, RANK_TOTAL_MAX};

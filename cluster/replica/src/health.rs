@@ -86,6 +86,9 @@ pub struct NodeHealth {
     pub key_fingerprint: Option<String>,
     /// The arbiter of its pair; none if neither it nor its cluster has one.
     pub arbiter: Option<ArbiterStatus>,
+    /// Its read lease and its current reads; none for a standalone database or a guest, and from an
+    /// earlier release.
+    pub lease: Option<LeaseStatus>,
     /// Applications get these from [`NodeHealth::problems`].
     #[doc(hidden)]
     pub warnings: Vec<Warning>,
@@ -130,6 +133,23 @@ pub struct ArbiterStatus {
     pub alone_since_unix_ms: Option<u64>,
     /// Why this node cannot use the arbiter: the rest of a sentence whose subject is the node.
     pub trouble: Option<String>,
+}
+
+/// A node's read lease, and what leases and their lack have cost there. The counts include its
+/// workers and guests.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LeaseStatus {
+    /// Whether it holds a read lease, so that the commits of all nodes wait for it.
+    pub is_held: bool,
+    /// How many of its commits and calls have waited for the holders of leases.
+    pub waits: u64,
+    /// The sum of those waits.
+    pub wait_ms: u64,
+    /// The current reads that found no lease, and so asked the leader.
+    pub unleased_reads: u64,
+    /// The reads of SQLite files that fell back to the local copy.
+    pub stale_reads: u64,
 }
 
 /// A problem that only the node itself can see.
@@ -287,6 +307,7 @@ impl NodeHealth {
             encrypted: None,
             key_fingerprint: None,
             arbiter: None,
+            lease: None,
             warnings: Vec::new(),
             disk_free_bytes: None,
             certificates: Vec::new(),

@@ -129,6 +129,9 @@ pub struct ClusterParams {
     /// How many guests this node serves at a time, each with a thread and a queue of at most
     /// `cluster_send_buf_bytes`; default 16, at most 16 384. With 0 it refuses guests.
     pub max_guests: u32,
+    /// Whether this node takes a read lease for its current readers; default true. Without one each
+    /// current read here asks the leader, and no commit waits for this node.
+    pub read_leases: bool,
     /// How much is read from one connection before the others get their turn, bytes; default
     /// 256 KiB.
     pub cluster_recv_buf_bytes: u64,
@@ -230,6 +233,7 @@ impl ClusterParams {
             sync_rate_bytes_per_s: 0,
             cluster_send_buf_bytes: budget.buffer_bytes(),
             max_guests: 16,
+            read_leases: true,
             cluster_recv_buf_bytes: 256 << 10,
             compression_from_bytes: None,
             log_keep_bytes: budget.buffer_bytes(),
@@ -491,6 +495,12 @@ impl ClusterParams {
     /// the nodes one by one with this option, and then without it.
     pub fn with_secret_optional(mut self, is_optional: bool) -> Self {
         self.secret_optional = is_optional;
+        self
+    }
+
+    /// Allows, or denies, this node a read lease.
+    pub fn with_read_leases(mut self, read_leases: bool) -> Self {
+        self.read_leases = read_leases;
         self
     }
 

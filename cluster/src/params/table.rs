@@ -115,6 +115,12 @@ table! {
                    otherwise")
             .advice("With `current`, a transaction sees every acknowledged commit: see [current \
                      reads](../guides/current-reads.md). A worker defaults to its owner's value.");
+        READ_LEASES = row("read_leases", Switch, NODE)
+            .default("true")
+            .sets(Cluster(|params, switch| params.with_read_leases(switch.is_on())))
+            .help("Let this node take a read lease for its current reads")
+            .advice("Set it to false on a distant node, so that no commit \
+                     [waits](../guides/current-reads.md#what-it-costs) for it.");
         SWEEPING = row("sweeping", Switch, OWNER)
             .default("true")
             .help("Delete expired records")

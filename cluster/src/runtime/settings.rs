@@ -122,6 +122,7 @@ pub(super) fn replica_settings(
         is_durable: past.is_some(),
         may_form: past != Some(Past::Lost),
         has_program: params.has_program,
+        takes_leases: params.read_leases,
         ranks: params.nodes.iter().map(|node| node.qrank).collect(),
         addresses: params.nodes.iter().map(known).collect(),
         core,

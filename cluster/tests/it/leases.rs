@@ -12,6 +12,7 @@ use quorate_cluster::replica::{
 use quorate_cluster::wire::{READS_LEASES, READS_PATCHES};
 use quorate_cluster::{AdminAnswer, AdminRequest};
 use quorate_consensus::{Body, Identity, NodeId};
+use quorate_engine::released_texts::{DISK_IS_FULL, RESERVE_REPORTS};
 use quorate_engine::{Acknowledge, CommitError, CommitOptions, Index, Outcome, TransactionId};
 
 type Tweak = fn(&mut ReplicaSettings);
@@ -101,6 +102,18 @@ impl Scene {
         took
     }
 
+    /// Commits every 20 ms for so long, and returns how long the commits waited beyond a tick.
+    fn stalls(&mut self, node: usize, time_ms: u64) -> u64 {
+        let (end, mut waited_ms) = (self.mini.now() + time_ms, 0);
+        while self.mini.now() < end {
+            waited_ms += self.commit(node).saturating_sub(1);
+            // Only the answers of the newest commit matter, and each tick looks at all.
+            self.mini.nodes[node].completed.clear();
+            self.pass(20);
+        }
+        waited_ms
+    }
+
     /// Its links look whole, and carry nothing.
     fn silence(&mut self, node: usize) {
         self.mini.hold(move |from, to, _| from == node || to == node);
@@ -112,7 +125,10 @@ impl Scene {
 }
 
 fn is_renewal(message: &PeerMessage) -> bool {
-    matches!(message, PeerMessage::Lease(LeaseMessage::Renewed { .. }))
+    matches!(
+        message,
+        PeerMessage::Lease(LeaseMessage::Renewed { .. }) | PeerMessage::ReadIndex { .. }
+    )
 }
 
 fn silent_holder(tweak: Tweak) -> Scene {
@@ -138,15 +154,19 @@ fn outcome_of_a_commit_that_ran_out_of_time(tweak: Tweak) -> Scene {
     scene
 }
 
-/// The holder gets no entries, and an answer to its renewal only after `late_ms`.
+/// The holder gets no entries, and an answer to its renewal only after `late_ms`. It misses the
+/// request to give up its lease, as an earlier release does.
 fn late_renewal(tweak: Tweak, late_ms: u64) -> Scene {
     let (mut scene, [leader, holder, _]) = Scene::start(tweak);
     scene.read_at(&[holder]);
-    scene.mini.hold(move |_, to, it| to == holder && (is_renewal(it) || has_entries(it)));
+    let is_missed = |it: &PeerMessage| {
+        has_entries(it) || matches!(it, PeerMessage::Lease(LeaseMessage::Released { .. }))
+    };
+    scene.mini.hold(move |_, to, it| to == holder && (is_renewal(it) || is_missed(it)));
     scene.pass(LEASE_MS / 3);
     scene.submit(leader, CommitOptions::default());
     scene.pass(late_ms);
-    scene.mini.hold(move |_, to, message| to == holder && has_entries(message));
+    scene.mini.hold(move |_, to, it| to == holder && is_missed(it));
     scene.pass(2 * LEASE_WAIT_MS);
     assert!(!scene.has_lease(holder) && scene.reported() > Index(0));
     scene
@@ -162,6 +182,15 @@ fn released_lease(tweak: Tweak) -> Scene {
     scene.pass(1);
     scene.cut_off(leader);
     assert!(scene.commit(other) < 100, "only the election is waited for");
+    scene
+}
+
+/// The leader asks a slow holder to give up its lease.
+fn revoked_lease(tweak: Tweak) -> Scene {
+    let (mut scene, [leader, holder, _]) = Scene::start(tweak);
+    scene.read_at(&[holder]);
+    scene.mini.late = Some((holder, 30));
+    assert!((0..12).any(|_| scene.commit(leader) <= 1), "commits still wait");
     scene
 }
 
@@ -222,9 +251,10 @@ fn no_lease_lasts_without_a_reported_commit() {
     let sound: Tweak = |_| {};
     assert!(!silent_holder(sound).is_stale);
     assert!(!outcome_of_a_commit_that_ran_out_of_time(sound).is_stale);
-    assert!(!late_renewal(sound, 200).is_stale);
+    assert!(!late_renewal(sound, 110).is_stale);
     assert!(!late_renewal(sound, 600).is_stale);
     assert!(!released_lease(sound).is_stale);
+    assert!(!revoked_lease(sound).is_stale);
     assert!(!leader_with_a_lease_is_cut_off(sound).is_stale);
     assert!(!holder_restarts_at_once(sound).is_stale);
     assert!(!newcomer_commits(sound).is_stale);
@@ -240,9 +270,10 @@ fn each_planted_bug_in_the_rules_gives_a_stale_read() {
     assert!(silent_holder(|it| it.bug = Some(AnswerWaitsTooShort)).is_stale);
     assert!(silent_holder(|it| it.bug = Some(RenewalNotNoted)).is_stale);
     assert!(outcome_of_a_commit_that_ran_out_of_time(|it| it.bug = Some(OutcomeNotHeld)).is_stale);
-    assert!(late_renewal(|it| it.bug = Some(LeaseBeforeApplied), 200).is_stale);
+    assert!(late_renewal(|it| it.bug = Some(LeaseBeforeApplied), 110).is_stale);
     assert!(late_renewal(|it| it.bug = Some(LeaseFromAnswer), 600).is_stale);
     assert!(released_lease(|it| it.bug = Some(ReleasedLeaseUsed)).is_stale);
+    assert!(revoked_lease(|it| it.bug = Some(ReleasedLeaseUsed)).is_stale);
     assert!(leader_with_a_lease_is_cut_off(|it| it.bug = Some(NewLeaderIgnoresLeases)).is_stale);
     assert!(holder_restarts_at_once(|it| it.bug = Some(RestartedHolderCounts)).is_stale);
     assert!(newcomer_commits(|it| it.bug = Some(HoldersLostInImage)).is_stale);
@@ -395,6 +426,123 @@ fn a_holder_that_keeps_commits_waiting_loses_its_lease_for_ever_longer() {
     }
     assert!((240..4_000).contains(&waited_ms), "commits waited for {waited_ms} ms of 10 000");
     assert!(!scene.is_stale);
+}
+
+/// Three nodes whose elections take as long as in `quorate serve`, so that a late one follows on.
+fn patient_scene() -> (Scene, [usize; 3]) {
+    Scene::start(|settings| settings.core.election_timeout = 1_000)
+}
+
+#[test]
+fn a_holder_that_becomes_late_or_deaf_stalls_commits_for_half_a_second_in_a_minute() {
+    // Only a node within the longest round trip could get a lease again later in the minute.
+    for late_ms in [30, 90, 150, 290, 800, 100_000] {
+        let (mut scene, [leader, holder, _]) = patient_scene();
+        scene.read_at(&[holder]);
+        scene.pass(late_ms % 75);
+        scene.mini.late = Some((holder, late_ms));
+        let waited_ms = scene.stalls(leader, if late_ms == 90 { 60_000 } else { 4_000 });
+        assert!((1..=500).contains(&waited_ms), "{waited_ms} ms for one {late_ms} ms late");
+        assert!(!scene.is_stale && !scene.has_lease(holder));
+    }
+}
+
+#[test]
+fn a_distant_node_gets_no_lease_until_it_is_near() {
+    let (mut scene, [leader, distant, _]) = patient_scene();
+    scene.mini.late = Some((distant, 300));
+    scene.readers = vec![distant];
+    scene.pass(10_000);
+    assert_eq!(scene.mini.nodes[leader].database.visible_index(), Index(0), "nothing is logged");
+    scene.mini.late = Some((distant, 60));
+    assert!(scene.pass_until(|scene| scene.has_lease(distant)) < 1_500);
+}
+
+#[test]
+fn a_holder_that_acknowledges_no_entry_is_not_renewed() {
+    let (mut scene, [leader, holder, other]) = patient_scene();
+    scene.read_at(&[holder]);
+    let is_answer = |it: &PeerMessage| matches!(it, PeerMessage::Core(_));
+    scene.mini.hold(move |from, _, message| from == holder && is_answer(message));
+    scene.commit(other);
+    assert!(scene.pass_until(|scene| !scene.has_lease(holder)) < 600);
+    scene.pass(LEASE_WAIT_MS);
+    let ended = scene.mini.nodes[leader].database.visible_index();
+    scene.pass(800);
+    assert_eq!(scene.mini.nodes[leader].database.visible_index(), ended, "no grant follows");
+}
+
+#[test]
+fn large_commits_bar_no_node_from_leases() {
+    let (mut scene, [leader, first, second]) = patient_scene();
+    scene.read_at(&[0, 1, 2]);
+    scene.mini.hold_jobs(100);
+    for round in 0..8 {
+        let names: Vec<_> = (0..500).map(|number| format!("{round} {number}")).collect();
+        let names: Vec<_> = names.iter().map(String::as_str).collect();
+        let submission = scene.mini.prepare_all(leader, &names);
+        scene.mini.step(leader, Input::Submit((&submission).into(), CommitOptions::default()));
+        // The leader certifies and applies, and its followers take longer.
+        for node in [leader, leader, first, second] {
+            scene.pass(500);
+            assert!(scene.mini.nodes[node].job.is_some());
+            scene.mini.finish_job(node);
+        }
+        let took_ms = scene.pass_until(|scene| {
+            assert!(scene.mini.nodes.iter().all(|node| node.job.is_none()));
+            (0..3).all(|node| scene.has_lease(node))
+        });
+        assert!(took_ms < 200, "{took_ms} ms in round {round}");
+    }
+    assert!(!scene.is_stale);
+}
+
+#[test]
+fn no_lease_is_granted_from_the_reserve_of_full_disks() {
+    let (mut scene, [leader, first, second]) = Scene::start(|_| {});
+    let full = format!("{DISK_IS_FULL}{}: no space", RESERVE_REPORTS[0].1);
+    for node in [first, second] {
+        scene.mini.step(node, Input::DiskTrouble(Some(full.clone())));
+    }
+    scene.pass(10);
+    scene.readers = vec![leader, first];
+    scene.pass(2_000);
+    assert!(scene.mini.nodes.iter().all(|node| node.database.visible_index() == Index(0)));
+    scene.mini.step(second, Input::DiskTrouble(None));
+    scene.read_at(&[leader, first]);
+}
+
+#[test]
+fn grants_do_not_pile_up_in_a_log_that_cannot_commit() {
+    let (mut scene, [leader, ..]) = patient_scene();
+    let logged = |scene: &Scene| scene.mini.nodes[leader].replica.core().unwrap().last().0;
+    let before = logged(&scene);
+    scene.mini.hold(|_, _, message| has_entries(message));
+    scene.readers = vec![leader];
+    scene.pass(1_400);
+    assert_eq!(logged(&scene), before.next());
+}
+
+#[test]
+fn a_node_that_is_denied_leases_reads_current_data_without_one() {
+    let (mut scene, [leader, denied, _]) = Scene::start(|settings| settings.takes_leases = false);
+    let token = scene.mini.ask(denied, quorate_cluster::Freshness::Current, 100);
+    scene.readers = vec![leader, denied];
+    scene.pass(1_000);
+    assert_eq!(scene.mini.nodes[denied].fresh[&token], Ok(Index(0)));
+    assert_eq!(scene.mini.nodes[leader].database.visible_index(), Index(0), "nothing is logged");
+    assert_eq!(scene.mini.nodes[denied].replica.lease_status().unleased_reads, 1);
+}
+
+#[test]
+fn the_status_names_the_holder_and_counts_the_waits_for_it() {
+    let (mut scene, [leader, holder, _]) = Scene::start(|_| {});
+    scene.read_at(&[holder]);
+    scene.mini.late = Some((holder, 8));
+    let took_ms = scene.commit(leader) + scene.commit(leader);
+    let [own, other] = [leader, holder].map(|node| scene.mini.nodes[node].replica.lease_status());
+    assert_eq!((own.is_held, other.is_held, own.waits, other.waits), (false, true, 2, 0));
+    assert!((14..=took_ms).contains(&own.wait_ms), "{own:?} after {took_ms} ms");
 }
 
 #[test]

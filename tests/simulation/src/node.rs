@@ -188,6 +188,7 @@ fn settings(
         window_bytes: 4_000,
         window_transactions: mix.window_transactions,
         window_timeout_ms: 0,
+        takes_leases: true,
         commit_limit_ms: mix.commit_limit_ms,
         silence_ms: 1_000,
         stop_limit_ms: 30_000,

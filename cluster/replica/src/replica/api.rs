@@ -37,6 +37,8 @@ pub struct ReplicaSettings {
     pub may_form: bool,
     /// False for a node that lacks the schema and the procedures of the cluster's applications.
     pub has_program: bool,
+    /// False for a node that asks for no read lease, so that no commit waits for it.
+    pub takes_leases: bool,
     /// The configured quorum rank of every node, by node id.
     pub ranks: Vec<u32>,
     /// Where every node listens, by node id; replicated from the node that forms the cluster. It

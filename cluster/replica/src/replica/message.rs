@@ -244,7 +244,8 @@ pub enum LeaseMessage {
         /// The log index.
         index: Index,
     },
-    /// The sender no longer reads under this grant, and never will again.
+    /// The sender no longer reads under this grant, and never will again. From the leader to the
+    /// holder it asks for that, which earlier releases ignore.
     Released {
         /// The log index of the grant.
         grant: Index,

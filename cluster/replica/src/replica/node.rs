@@ -30,7 +30,7 @@ use crate::error::OutcomeError;
 use crate::event::ClusterEvent;
 use crate::event::NodeInfo;
 use crate::fresh::FreshError;
-use crate::health::least_remedy;
+use crate::health::{LeaseStatus, least_remedy};
 use crate::procedure::{CallAnswer, CallError, CallResult, Procedures};
 
 /// Always keep this much log, however small the state is, so that a brief network outage needs no
@@ -101,6 +101,8 @@ pub(crate) struct Node {
     pub(super) compared_schema: Option<u128>,
     /// Until when the node keeps a read lease, unless more current readers come.
     pub(super) lease_wanted_until: Ticks,
+    /// The counts of [`Replica::lease_status`](super::Replica::lease_status).
+    pub(super) lease_status: LeaseStatus,
     /// The fitness that each node reported over its last link.
     pub(super) fitness: BTreeMap<NodeId, Fitness>,
     pub(super) backup: Option<HeldBackup>,
@@ -184,6 +186,7 @@ impl Node {
             peers: Peers::default(),
             compared_schema: None,
             lease_wanted_until: 0,
+            lease_status: LeaseStatus::default(),
             fitness: BTreeMap::new(),
             backup: None,
             awaited_voters: Vec::new(),
@@ -227,7 +230,9 @@ impl Node {
     }
 
     pub(super) fn want_lease(&mut self, now: Ticks) {
-        self.lease_wanted_until = now + LEASE_IDLE_MS;
+        if self.settings.takes_leases {
+            self.lease_wanted_until = now + LEASE_IDLE_MS;
+        }
     }
 
     /// A node without an application has no say in the name of the database, which is part of every

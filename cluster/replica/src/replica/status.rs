@@ -15,7 +15,7 @@ use super::rollback::loss;
 use super::{Replica, Stage};
 use crate::epoch::Epoch;
 use crate::error::{ClusterError, contradicted};
-use crate::health::Warning;
+use crate::health::{LeaseStatus, Warning};
 use crate::problem_kind::ProblemKind;
 use crate::problems::OUT_OF_MEMORY;
 use crate::reason::{Nodes, QuorumReason};
@@ -73,6 +73,12 @@ impl Replica {
             waiting_for: waiting_for.into_iter().map(|(node, why)| (node, why.into())).collect(),
             arbiter: member.and_then(|member| member.arbiter_status(&self.node)),
         }
+    }
+
+    /// The node's read lease and its counts, without the stale reads, which the caller adds.
+    pub fn lease_status(&self) -> LeaseStatus {
+        let is_held = self.stage.member().is_some_and(|member| member.holds_lease(&self.node));
+        LeaseStatus { is_held, ..self.node.lease_status }
     }
 
     /// [`Status::waiting_for`], with causes and advice apart.

@@ -12,7 +12,8 @@ use super::admin::text;
 use crate::codec::{Sink, Wire, decode_list, decode_option, wire_enum, wire_struct};
 use crate::expiry::Expiry;
 use crate::health::{
-    ArbiterStatus, GuestInfo, Hindrance, Latency, NodeHealth, StatementInfo, StorageState, Warning,
+    ArbiterStatus, GuestInfo, Hindrance, Latency, LeaseStatus, NodeHealth, StatementInfo,
+    StorageState, Warning,
 };
 use crate::limits::NODE_IDS_MAX;
 use crate::problem_kind::ProblemKind;
@@ -58,6 +59,9 @@ const ARBITER: u8 = 5;
 
 /// The byte before the statements, which follow the arbiter. Earlier releases stop reading here.
 const STATEMENTS: u8 = 6;
+
+/// The byte before the lease, which follows the statements. Earlier releases stop reading here.
+const LEASE: u8 = 7;
 
 /// The byte before the stalled followers, which come last. Earlier releases stop reading here.
 const STALLED: u8 = 8;
@@ -164,6 +168,7 @@ impl Wire for NodeHealth {
             encrypted: None,
             key_fingerprint: None,
             arbiter: None,
+            lease: None,
             warnings: Vec::new(),
             disk_free_bytes: None,
             certificates: Vec::new(),
@@ -199,6 +204,7 @@ fn encode_operation(health: &NodeHealth, writer: &mut Writer) {
         encode_warnings(health),
         encode_arbiter(health),
         encode_statements(health),
+        encode_lease(health),
         encode_stalled(health),
     ]
     .concat();
@@ -274,6 +280,15 @@ fn encode_statements(health: &NodeHealth) -> Vec<u8> {
     writer.finish()
 }
 
+fn encode_lease(health: &NodeHealth) -> Vec<u8> {
+    let mut writer = Writer::new();
+    if let Some(lease) = &health.lease {
+        writer.u8(LEASE);
+        lease.encode(&mut writer);
+    }
+    writer.finish()
+}
+
 fn encode_stalled(health: &NodeHealth) -> Vec<u8> {
     let mut writer = Writer::new();
     if !health.stalled.is_empty() {
@@ -282,6 +297,8 @@ fn encode_stalled(health: &NodeHealth) -> Vec<u8> {
     }
     writer.finish()
 }
+
+wire_struct!(LeaseStatus { is_held, waits, wait_ms, unleased_reads, stale_reads });
 
 wire_struct!(StatementInfo {
     client: (encode_text, text),
@@ -351,6 +368,10 @@ fn decode_operation(health: &mut NodeHealth, reader: &mut Reader<'_>) -> Result<
         while bool::decode(reader)? {
             health.statement_list.push(Wire::decode(reader)?);
         }
+        tag = reader.u8().ok();
+    }
+    if tag == Some(LEASE) {
+        health.lease = Some(Wire::decode(reader)?);
         tag = reader.u8().ok();
     }
     if tag == Some(STALLED) {

@@ -85,10 +85,11 @@ impl Leases {
             if first.index > self.covered && first.safe_at > node.now {
                 break;
             }
-            let Held { index, deadline, answer, .. } =
+            let Held { index, deadline, answer, safe_at } =
                 self.answers.held.pop_front().expect("it has a first");
             self.covered = self.covered.max(index);
-            out.push(Effect::Answer { answer, index, deadline });
+            let held_ms = (node.now + LEASE_WAIT_MS).saturating_sub(safe_at);
+            out.push(Effect::Answer { answer, index, deadline, held_ms });
         }
         if self.answers.earliest <= node.now {
             self.give_up_answers(|deadline| deadline <= node.now, out);

@@ -6,8 +6,7 @@
 //! which some member of any quorum followed an earlier leader. The followers report that moment,
 //! so the time of the election counts towards the wait.
 //!
-//! A holder that keeps commits waiting is not renewed, and gets no lease for a time that doubles.
-//! That only affects speed: its readers ask the leader instead.
+//! A holder that keeps commits waiting loses its lease (`delays`). Long work counts against nobody.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,6 +20,7 @@ use super::super::message::LeaseMessage;
 use super::super::node::Node;
 use super::super::view::View;
 use super::super::window::Item;
+use super::delays::{Delays, ROUND_TRIP_MAX_MS};
 use super::{Effect, Leases};
 use crate::logging::{debug, warn};
 
@@ -28,18 +28,17 @@ use crate::logging::{debug, warn};
 /// of a commit. Busy machines cause shorter delays.
 const LATE_MS: Ticks = 20;
 
-/// One delay counts as this long at most, so that a single pause of either node is forgiven.
-const DELAY_MAX_MS: Ticks = 150;
-
-/// A holder is slow once its delays add up to this.
-const SLOW_MS: Ticks = 250;
-
-/// One millisecond of delay is forgiven for this many that pass.
-const FORGIVEN_EVERY_MS: Ticks = 20;
-
-/// The first and the longest time for which a holder that was slow or silent gets no lease, ms.
-const BAR_MIN_MS: Ticks = 500;
-const BAR_MAX_MS: Ticks = 32_000;
+/// The leader's log, as far as it decides which items about leases may be added.
+pub(crate) struct LogState {
+    /// The log index of the newest item.
+    pub(crate) last: Index,
+    /// An item may follow it now.
+    pub(crate) is_open: bool,
+    /// A quorum can store a grant without the reserves of its disks.
+    pub(crate) has_room: bool,
+    /// The leader certifies or applies a large item.
+    pub(crate) has_long_work: bool,
+}
 
 /// The state of one term. Bounded by the number of nodes.
 #[derive(Debug)]
@@ -57,6 +56,14 @@ pub(super) struct Granting {
     requests: BTreeSet<Holder>,
     /// The node that kept the last request from being granted.
     older: Option<NodeId>,
+    /// A lack of disk space did.
+    lacked_room: bool,
+    /// The log index of this leader's newest grant or end.
+    logged: Index,
+    /// The newest log index that may belong to long work.
+    long_work: Index,
+    /// A holder is late if it applies a commit this much after the leader.
+    late_ms: Ticks,
 }
 
 #[derive(Debug, Default)]
@@ -64,11 +71,10 @@ struct Grant {
     renewed_at: Option<Ticks>,
     /// When its end was last logged. It is never renewed after that.
     ended_at: Option<Ticks>,
-    /// A log index that the leader has applied and the holder has not, and since when.
-    lag: Option<(Index, Ticks)>,
-    /// The delays that are not forgiven, as of `counted_at`.
-    delays_ms: Ticks,
-    counted_at: Ticks,
+    /// The question that renewed it last.
+    question: Option<u64>,
+    /// There was long work, and the holder has not been renewed beyond it.
+    is_excused: bool,
     is_slow: bool,
 }
 
@@ -81,9 +87,7 @@ struct Peer {
     waits_for: Option<Index>,
     /// How far it was told that all is covered.
     told: Index,
-    /// It gets no new grant before this.
-    barred_until: Ticks,
-    bar_ms: Ticks,
+    delays: Delays,
 }
 
 impl Granting {
@@ -109,6 +113,21 @@ impl Granting {
             peer.waits_for = peer.waits_for.max(Some(applied));
         }
         peer.applied = peer.applied.max(applied);
+    }
+
+    /// A node says how far it has applied, which may answer a probe.
+    pub(super) fn hear_applied(&mut self, from: Identity, applied: Index, now: Ticks) {
+        let peer = self.peers.get_mut(&from.node).filter(|peer| peer.holder.identity == from);
+        let Some(peer) = peer else { return };
+        if peer.delays.end_probe(applied, self.late_ms, now) {
+            self.requests.insert(peer.holder);
+        } else if peer.delays.take_warning() {
+            warn_of_distance(from.node);
+        }
+    }
+
+    pub(super) fn link_broke(&mut self, peer: Identity) {
+        self.peers.get_mut(&peer.node).into_iter().for_each(|it| it.delays.forget_probe());
     }
 
     pub(super) fn note_followed(&mut self, member: Identity, term: Term, at: Ticks) {
@@ -148,37 +167,75 @@ impl Granting {
         });
         peer.filter(|peer| peer.holder == holder).map_or(Index(0), |peer| peer.applied)
     }
+
+    fn delays_of(&mut self, holder: Holder) -> Option<&mut Delays> {
+        let peer = self.peers.get_mut(&holder.identity.node)?;
+        (peer.holder == holder).then_some(&mut peer.delays)
+    }
+
+    /// True if the holder acknowledges nothing, whatever it may still ask for.
+    fn is_stalled(&self, view: &View<'_>, holder: Holder) -> bool {
+        view.stall_of(holder.identity) > ROUND_TRIP_MAX_MS + self.late_ms
+    }
+
+    /// True if the grant's end is to be logged now. Bars a holder that has kept commits waiting.
+    fn ends(&mut self, node: &Node, (index, holder): (Index, Holder), is_released: bool) -> bool {
+        let is_due = self.end_at(index) <= node.now;
+        let lags =
+            holder != node.holder() && self.applied_by(node, holder) < node.applier.applied();
+        let grant = self.grants.entry(index).or_default();
+        let is_first = grant.ended_at.is_none();
+        if !(is_due || is_released && is_first) {
+            return false;
+        }
+        grant.ended_at = Some(node.now);
+        if is_first && (grant.is_slow || lags && !is_released && !grant.is_excused) {
+            warn_of_end(holder, grant.is_slow);
+            self.delays_of(holder).into_iter().for_each(|delays| delays.bar(node.now));
+        }
+        true
+    }
+
+    /// True if the process is to get its grant now. It may have to answer a probe first.
+    fn admits(&mut self, view: &View<'_>, holder: Holder, out: &mut Vec<Effect>) -> bool {
+        let node = view.node;
+        if holder.identity == node.identity() {
+            return true;
+        }
+        let is_stalled = self.is_stalled(view, holder);
+        let delays = &mut self.peer(holder).delays;
+        if is_stalled || delays.is_barred(node.now) {
+            return false;
+        }
+        if delays.take_quick_probe(node.now) {
+            delays.forget_lag();
+            return true;
+        }
+        let index = node.applier.applied();
+        if delays.begin_probe(index, node.now) {
+            out.push(Effect::Probe(holder.identity, index));
+        }
+        false
+    }
+
+    /// Says once why requests are refused.
+    fn note_obstacles(&mut self, older: Option<NodeId>, has_room: bool) {
+        if std::mem::replace(&mut self.older, older) != older {
+            older.into_iter().for_each(warn_of_older);
+        }
+        if !std::mem::replace(&mut self.lacked_room, !has_room) && !has_room {
+            warn!(
+                "current reads need a round trip, because too few nodes have disk space to log a \
+                 read lease. Free some space or enlarge their disks"
+            );
+        }
+    }
 }
 
 impl Peer {
     fn new(holder: Holder) -> Self {
         let (applied, told) = (Index(0), Index(0));
-        Self { holder, applied, waits_for: None, told, barred_until: 0, bar_ms: 0 }
-    }
-
-    fn bar(&mut self, now: Ticks) {
-        let is_repeated = now < self.barred_until + 2 * BAR_MAX_MS;
-        let doubled = if is_repeated { 2 * self.bar_ms } else { 0 };
-        self.bar_ms = doubled.clamp(BAR_MIN_MS, BAR_MAX_MS);
-        self.barred_until = now + self.bar_ms;
-    }
-}
-
-impl Grant {
-    /// Times how long the holder takes to follow the leader, for one commit at a time.
-    fn time_lag(&mut self, own: Index, holders: Index, late_ms: Ticks, now: Ticks) {
-        if let Some((_, since)) = self.lag.take_if(|(index, _)| *index <= holders)
-            && now - since > late_ms
-        {
-            let forgiven = (now - self.counted_at) / FORGIVEN_EVERY_MS;
-            let delay = (now - since).min(DELAY_MAX_MS);
-            self.delays_ms = self.delays_ms.saturating_sub(forgiven) + delay;
-            self.counted_at = now;
-            self.is_slow |= self.delays_ms >= SLOW_MS;
-        }
-        if self.lag.is_none() && holders < own {
-            self.lag = Some((own, now));
-        }
+        Self { holder, applied, waits_for: None, told, delays: Delays::default() }
     }
 }
 
@@ -205,6 +262,10 @@ impl Leases {
             peers: BTreeMap::new(),
             requests: BTreeSet::new(),
             older: None,
+            lacked_room: false,
+            logged: Index(0),
+            long_work: Index(0),
+            late_ms: LATE_MS,
         });
         granting.note_followed(node.identity(), term, self.followed.before(term));
         self.followed.note(term, node.now);
@@ -220,7 +281,12 @@ impl Leases {
     }
 
     /// A quorum has confirmed the question of a holder. Returns its grant, if that is renewed.
-    pub(crate) fn renew(&mut self, view: &View<'_>, holder: Holder) -> Option<Index> {
+    pub(crate) fn renew(
+        &mut self,
+        view: &View<'_>,
+        holder: Holder,
+        question: u64,
+    ) -> Option<Index> {
         let View { node, core, .. } = *view;
         // An entry of an earlier term that is not applied yet may end the grant.
         let knows_log = view.applied_term == core.term();
@@ -228,10 +294,15 @@ impl Leases {
         if !knows_log || view.node_without_leases().is_some() {
             return None;
         }
-        let grant = self.granting.as_mut()?.grants.entry(index).or_default();
-        if grant.ended_at.is_some() || grant.is_slow {
+        let granting = self.granting.as_mut().filter(|it| !it.is_stalled(view, holder))?;
+        let is_past_work = granting.applied_by(node, holder) >= granting.long_work;
+        let grant = granting.grants.entry(index).or_default();
+        // A holder that repeats its question has not heard the answer, and may hear nothing.
+        if grant.ended_at.is_some() || grant.is_slow || grant.question == Some(question) {
             return None;
         }
+        grant.question = Some(question);
+        grant.is_excused &= !is_past_work;
         grant.renewed_at = Some(node.now);
         plant!(node.settings, RenewalNotNoted, grant.renewed_at = None);
         self.followed.note(core.term(), node.now);
@@ -239,47 +310,46 @@ impl Leases {
     }
 
     /// The grants and ends that are due, which the leader must log now.
-    pub(crate) fn items_to_log(&mut self, view: &View<'_>, may_log: bool) -> Vec<Item<'static>> {
-        let node = view.node;
+    pub(crate) fn items_to_log(
+        &mut self,
+        view: &View<'_>,
+        log: &LogState,
+        out: &mut Vec<Effect>,
+    ) -> Vec<Item<'static>> {
+        let (node, older) = (view.node, view.node_without_leases());
         let mut items = Vec::new();
-        let older = view.node_without_leases();
-        let may_grant = older.is_none() && !view.is_disputed;
         let Some(granting) = &mut self.granting else {
             return items;
         };
-        let requests = std::mem::take(&mut granting.requests); // they are repeated
-        if !requests.is_empty() && std::mem::replace(&mut granting.older, older) != older {
-            older.into_iter().for_each(warn_of_older);
+        if log.has_long_work {
+            granting.long_work = log.last.next(); // an item that is being certified comes next
+            for (index, _) in self.holders.iter() {
+                granting.grants.entry(index).or_default().is_excused = true;
+            }
         }
-        if !may_log {
+        let mut requests = std::mem::take(&mut granting.requests); // they are repeated
+        if !requests.is_empty() {
+            granting.note_obstacles(older, log.has_room);
+        }
+        // While the disks store nothing, repeated items would pile up in the log.
+        if !log.is_open || granting.logged.min(log.last) > node.applier.applied() {
             return items;
         }
         for (index, holder) in self.holders.iter() {
-            let is_released = self.released.contains(&index);
-            let is_due = granting.end_at(index) <= node.now;
-            let grant = granting.grants.entry(index).or_default();
-            let is_first = grant.ended_at.is_none();
-            if !(is_due || is_released && is_first) {
-                continue;
+            requests.remove(&holder);
+            if granting.ends(node, (index, holder), self.released.contains(&index)) {
+                items.push(Item::LeaseEnded(index));
             }
-            grant.ended_at = Some(node.now);
-            if is_first && !is_released {
-                warn_of_end(holder, grant.is_slow);
-                let peer = granting.peers.get_mut(&holder.identity.node);
-                peer.filter(|peer| peer.holder == holder)
-                    .into_iter()
-                    .for_each(|it| it.bar(node.now));
-            }
-            items.push(Item::LeaseEnded(index));
         }
+        let may_grant = older.is_none() && !view.is_disputed && log.has_room;
         for holder in requests.into_iter().filter(|_| may_grant) {
-            let peer = granting.peer(holder);
-            if peer.barred_until <= node.now {
-                peer.barred_until = node.now + LEASE_WAIT_MS; // the grant is on its way
+            if granting.admits(view, holder, out) {
                 debug!(node = holder.identity.node.0, "granting a read lease");
                 items.push(Item::LeaseGranted(holder));
             }
         }
+        granting.logged =
+            if items.is_empty() { Index(0) } else { Index(log.last.0 + items.len() as u64) };
         items
     }
 
@@ -294,12 +364,22 @@ impl Leases {
             return;
         };
         let late_ms = LATE_MS + 2 * commit_ms;
+        granting.late_ms = late_ms;
         let own = node.applier.applied();
         let mut covered = if self.may_have_unknown(node.now) { Index(0) } else { own };
         for (index, holder) in self.others(node) {
             let applied = granting.applied_by(node, holder);
             covered = covered.min(applied);
-            granting.grants.entry(index).or_default().time_lag(own, applied, late_ms, node.now);
+            let is_excused = granting.grants.get(&index).is_some_and(|grant| grant.is_excused);
+            let Some(delays) = granting.delays_of(holder) else { continue };
+            if is_excused {
+                delays.forget_lag();
+            } else if delays.time_lag((own, applied), late_ms, node.now)
+                && !std::mem::replace(&mut granting.grants.entry(index).or_default().is_slow, true)
+            {
+                // If the holder hears that, commits need not wait until its lease has run out.
+                out.push(Effect::Send(holder.identity, LeaseMessage::Released { grant: index }));
+            }
         }
         let covered = covered.max(self.covered);
         self.covered = covered;
@@ -320,6 +400,14 @@ fn warn_of_older(node: NodeId) {
         node = node.0,
         "current reads need a round trip, because a node runs an older release or has not \
          connected yet. Start or upgrade that node"
+    );
+}
+
+fn warn_of_distance(node: NodeId) {
+    warn!(
+        node = node.0,
+        "a node gets no read lease, because it follows the leader too slowly, so its current reads \
+         need a round trip. Check its load and its network, or set read_leases to false on it"
     );
 }
 

@@ -35,6 +35,7 @@
 //! [`LEASE_MS`]: super::LEASE_MS
 
 mod answers;
+mod delays;
 mod granting;
 mod holding;
 
@@ -54,6 +55,7 @@ use granting::Granting;
 use holding::Holding;
 
 pub(super) use answers::{Answer, Answers};
+pub(super) use granting::LogState;
 pub(super) use holding::LEASE_READER;
 
 /// See the module.
@@ -80,6 +82,8 @@ pub(crate) struct Leases {
 pub(crate) enum Effect {
     Send(Identity, LeaseMessage),
     Broadcast(LeaseMessage),
+    /// Ask this node to report when it has applied this log index.
+    Probe(Identity, Index),
     /// Tell the local readers until when their lease lasts.
     Show {
         until: Ticks,
@@ -91,6 +95,7 @@ pub(crate) enum Effect {
         answer: Answer,
         index: Index,
         deadline: Ticks,
+        held_ms: Ticks,
     },
     /// Leave the caller in doubt: a lease may still lack the commit at `index`.
     GiveUp {
@@ -174,6 +179,11 @@ impl Leases {
             && self.granting.as_ref().is_none_or(Granting::is_idle)
     }
 
+    /// True while commits wait for this process.
+    pub(super) fn is_holder(&self, node: &Node) -> bool {
+        self.own_grant(node).is_some()
+    }
+
     pub(super) fn has_applied_grant(&self) -> bool {
         self.was_granted
     }
@@ -216,7 +226,23 @@ impl Leases {
         }
     }
 
-    pub(super) fn receive(&mut self, node: &Node, from: Identity, said: LeaseMessage) {
+    /// A node says how far it has applied the log.
+    pub(super) fn hear_applied(&mut self, node: &Node, from: Identity, applied: Index) {
+        if let Some(granting) = &mut self.granting {
+            granting.hear_applied(from, applied, node.now);
+        }
+    }
+
+    pub(super) fn link_broke(&mut self, peer: Identity) {
+        self.granting.iter_mut().for_each(|granting| granting.link_broke(peer));
+    }
+
+    pub(super) fn receive(
+        &mut self,
+        node: &Node,
+        from: Identity,
+        said: LeaseMessage,
+    ) -> Vec<Effect> {
         match said {
             LeaseMessage::Ask { .. } | LeaseMessage::Renewed { .. } => {} // these are reads
             LeaseMessage::Report { run, applied, is_waiting } => {
@@ -226,6 +252,9 @@ impl Leases {
             }
             // True for ever, whoever leads by now.
             LeaseMessage::Covered { index } => self.covered = self.covered.max(index),
+            LeaseMessage::Released { grant } if self.own_grant(node) == Some(grant) => {
+                return self.release(node);
+            }
             LeaseMessage::Released { grant } => {
                 if self.holders.get(grant).is_some_and(|holder| holder.identity == from) {
                     self.released.insert(grant);
@@ -237,6 +266,7 @@ impl Leases {
                 }
             }
         }
+        Vec::new()
     }
 
     /// This node has a leader, which may be the same one after a broken link. The message for it

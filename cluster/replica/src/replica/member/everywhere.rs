@@ -190,7 +190,8 @@ impl Member {
         self.everywhere.watchers.retain(|_, until| *until > index);
     }
 
-    pub(super) fn applied_told(&mut self, from: Identity, index: Index) {
+    pub(super) fn applied_told(&mut self, node: &Node, from: Identity, index: Index) {
+        self.leases.hear_applied(node, from, index);
         let applied = self.everywhere.applied.entry(from).or_default();
         *applied = index.max(*applied);
     }

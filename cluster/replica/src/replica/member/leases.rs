@@ -5,7 +5,7 @@ use quorate_engine::{CommitError, Index, Outcome};
 use quorate_planted::plant;
 
 use super::super::api::{NEVER, Output};
-use super::super::leases::{Answer, Answers, Effect, LEASE_READER};
+use super::super::leases::{Answer, Answers, Effect, LEASE_READER, LogState};
 use super::super::message::{LeaseMessage, PeerMessage};
 use super::super::node::Node;
 use super::super::pending::{CommitWait, RequestKind};
@@ -24,11 +24,18 @@ impl Member {
             match effect {
                 Effect::Send(to, message) => node.send(to, PeerMessage::Lease(message)),
                 Effect::Broadcast(message) => node.broadcast(&PeerMessage::Lease(message)),
+                Effect::Probe(to, index) => node.send(to, PeerMessage::AskApplied { index }),
                 Effect::Show { until } => node.output(Output::Lease { until }),
                 Effect::Renew => self.fresh(node, LEASE_READER, Freshness::Linearizable, u64::MAX),
-                Effect::Answer { answer: Answer::Ready(answer), .. } => node.output(*answer),
-                Effect::Answer { answer: Answer::Everywhere(sequence), index, deadline } => {
-                    self.await_everywhere(node, (index, sequence), deadline);
+                Effect::Answer { answer, index, deadline, held_ms } => {
+                    node.lease_status.waits += 1;
+                    node.lease_status.wait_ms += held_ms;
+                    match answer {
+                        Answer::Ready(answer) => node.output(*answer),
+                        Answer::Everywhere(sequence) => {
+                            self.await_everywhere(node, (index, sequence), deadline);
+                        }
+                    }
                 }
                 Effect::GiveUp { answer: Answer::Ready(answer), index } => {
                     leave_in_doubt(node, &answer, index);
@@ -48,7 +55,10 @@ impl Member {
             LeaseMessage::Renewed { token, index, term, grant } => {
                 self.read_answered(node, token, (index, term), Some(grant));
             }
-            said => self.leases.receive(node, from, said),
+            said => {
+                let effects = self.leases.receive(node, from, said);
+                self.obey_leases(node, effects);
+            }
         }
     }
 
@@ -61,15 +71,38 @@ impl Member {
     }
 
     /// At the end of an iteration, before its window leaves.
-    pub(super) fn log_leases(&mut self, node: &Node) {
+    pub(super) fn log_leases(&mut self, node: &mut Node) {
         let Some(leading) = self.leading.as_ref().filter(|_| !self.leases.is_unused(node)) else {
             return;
         };
-        let may_log = !node.applier.is_lent() && leading.barrier.index.is_none();
-        let items = self.leases.items_to_log(&view!(self, node), may_log);
+        let log = LogState {
+            last: leading.tail.last(),
+            is_open: !node.applier.is_lent() && leading.barrier.index.is_none(),
+            has_room: self.has_room_for_grants(node),
+            has_long_work: node.applier.time_of_work().is_some_and(|time| node.now < time.end),
+        };
+        let mut effects = Vec::new();
+        let items = self.leases.items_to_log(&view!(self, node), &log, &mut effects);
         if let Some(leading) = &mut self.leading {
             items.iter().for_each(|item| leading.log_own(node.now, item));
         }
+        self.obey_leases(node, effects);
+    }
+
+    /// A grant is no remedy (`reserve`), so it needs a quorum whose disks take every write.
+    fn has_room_for_grants(&self, node: &Node) -> bool {
+        let reports = || node.disk_reserves().chain(node.disk_troubles());
+        let has_room = |voter: Identity| {
+            (voter == node.identity() || node.is_linked(voter))
+                && reports().all(|(ill, _)| ill != voter.node)
+        };
+        !node.has_disk_reports
+            || reports().next().is_none()
+            || self.core.config().is_quorum(has_room)
+    }
+
+    pub(in super::super) fn holds_lease(&self, node: &Node) -> bool {
+        self.leases.is_holder(node)
     }
 
     pub(super) fn settle_leases(&mut self, node: &mut Node) {

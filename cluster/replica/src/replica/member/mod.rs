@@ -383,6 +383,7 @@ impl Member {
         self.pairing.link_broke(peer, node.now);
         self.stalls.link_broke(peer);
         self.reads.link_broke(peer);
+        self.leases.link_broke(peer);
         self.everywhere.link_broke(peer, node.now);
         self.image_link_broke(node, peer);
         self.schema_changes.link_broke(peer);
@@ -449,7 +450,7 @@ impl Member {
             PeerMessage::Diskless => Self::told_diskless(node, from),
             PeerMessage::Working => self.told_working(node, from),
             PeerMessage::AskApplied { index } => self.applied_asked(node, from, index),
-            PeerMessage::Applied { index } => self.applied_told(from, index),
+            PeerMessage::Applied { index } => self.applied_told(node, from, index),
             PeerMessage::Digest { epoch, entry, digest } => {
                 self.digest_told(node, from, epoch, (entry, digest));
             }

@@ -340,6 +340,7 @@ impl Member {
             // The reader has found no lease.
             Freshness::Current => {
                 node.want_lease(node.now);
+                node.lease_status.unleased_reads += 1;
                 None
             }
         };
@@ -373,6 +374,11 @@ impl Member {
             self.obey_leases(node, effects);
         }
         self.reads.confirm(number, entry, term);
+        plant!(node.settings, LeaseBeforeApplied, {
+            if grant.is_some() && self.reads.remove(LEASE_READER).is_some() {
+                self.reads.forget_gone(); // so the next renewal does not wait for the log either
+            }
+        });
         self.answer_reads(node);
     }
 
@@ -462,7 +468,8 @@ impl Member {
         let term = self.core.term();
         for (asker, Asked { number: token, run }) in round.askers {
             let holder = run.map(|run| Holder { identity: asker, run });
-            let grant = holder.and_then(|holder| self.leases.renew(&view!(self, node), holder));
+            let grant =
+                holder.and_then(|holder| self.leases.renew(&view!(self, node), holder, token));
             if asker == node.identity() {
                 self.read_answered(node, token, (index, term), grant);
             } else if let Some(grant) = grant {
@@ -523,6 +530,13 @@ impl Member {
                 FreshError::TimedOut { limit_ms: reader.limit_ms, visible }
             } else {
                 FreshError::NoQuorum { reason: self.reach(node) }
+            };
+            // The leader may well answer while disks or a veto keep this node out of a quorum.
+            let is_out = reader.index.is_none() && (node.vetoed || !self.can_store(node));
+            let error = if is_out {
+                FreshError::NoQuorum { reason: self.quorum_reason(node) }
+            } else {
+                error
             };
             self.tell_reader(node, token, Err(error));
         }

@@ -106,6 +106,13 @@ fn health() -> impl Strategy<Value = NodeHealth> {
                     trouble: Some(name.clone()),
                 }),
                 disk_free_bytes: Some(n[3]),
+                lease: (n[0] % 2 == 0).then_some(crate::health::LeaseStatus {
+                    is_held: ready,
+                    waits: n[0],
+                    wait_ms: n[1],
+                    unleased_reads: n[2],
+                    stale_reads: n[3],
+                }),
                 certificates: vec![crate::expiry::Expiry::new(ready, n[4], n[5])],
                 stalled: vec![NodeId(1)],
                 statements: 2,

@@ -130,6 +130,7 @@ fn health(phase: Phase, role: Role, storage: StorageState) -> NodeHealth {
         arbiter: None,
         warnings: Vec::new(),
         disk_free_bytes: None,
+        lease: None,
         certificates: Vec::new(),
         guests: 0,
         guest_list: Vec::new(),

@@ -36,6 +36,8 @@ pub struct Mini {
     pub hold_batches: bool,
     /// How long a message takes, ms.
     pub delay_ms: u64,
+    /// A node, and how much longer the messages to it take, ms.
+    pub late: Option<(usize, u64)>,
     /// The arbiter's record, for nodes that have one.
     pub register: Vec<u8>,
     /// The node whose requests reach the arbiter, and get no answer.
@@ -58,6 +60,7 @@ pub fn settings(id: u32, ranks: &[u32]) -> ReplicaSettings {
         window_bytes: 1 << 16,
         window_transactions: 100,
         window_timeout_ms: 0,
+        takes_leases: true,
         commit_limit_ms: 5_000,
         silence_ms: 3_000,
         stop_limit_ms: 5_000,
@@ -148,6 +151,7 @@ impl Mini {
             hold: None,
             hold_batches: false,
             delay_ms: 0,
+            late: None,
             register: Vec::new(),
             deaf_to_arbiter: None,
             now: 0,
@@ -212,6 +216,7 @@ impl Mini {
             hold: None,
             hold_batches: false,
             delay_ms: 0,
+            late: None,
             register: Vec::new(),
             deaf_to_arbiter: None,
             now: 0,
@@ -405,7 +410,8 @@ impl Mini {
             match output {
                 Output::Send { to, message } => {
                     let to = to.node.0 as usize;
-                    let arrives_at = self.now + self.delay_ms;
+                    let late_ms = self.late.filter(|(late, _)| *late == to).map_or(0, |it| it.1);
+                    let arrives_at = self.now + self.delay_ms + late_ms;
                     self.flying.push_back(Flying { from: node, to, message, arrives_at });
                 }
                 Output::Complete { id, result } => {
