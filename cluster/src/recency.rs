@@ -4,10 +4,13 @@
 //! The *age* is the time since the last successful linearizable read began. So it is an upper
 //! bound, also for a node that lags or does not know that it was cut off.
 //!
-//! Some readers would rather have old data, or an error, than wait: those with a `max_age`, and
-//! SQLite's. For them a confirmation takes [`CONFIRM_LIMIT`] at most. After one has failed they do
-//! not wait at all, until the *watcher* thread has had an answer again. The watcher also keeps the
-//! age low while there is a `max_age`, so that those readers seldom wait for a message.
+//! Readers with a `max_age` would rather have an error than wait. For them a confirmation takes
+//! [`CONFIRM_LIMIT`] at most. After one has failed they do not wait at all, until the *watcher*
+//! thread has had an answer again. The watcher also keeps the age low while there is a `max_age`,
+//! so that those readers seldom wait for a message.
+//!
+//! SQLite's current readers *fall back* to old data, but only without a quorum. Each of them asks
+//! anew whether that is still so, and waits or fails if its node is only behind.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -15,7 +18,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, ready};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use quorate_engine::{BeginError, BeginGate, Connection, Index, lease_clock_ns};
 use quorate_forks::Thread;
@@ -27,6 +30,12 @@ use crate::slot::{FreshSlot, Slot};
 
 /// The longest wait of a reader that can do without the answer.
 const CONFIRM_LIMIT: Duration = Duration::from_secs(1);
+
+/// A node that knows no leader after this long has lost its quorum. An election is over sooner.
+const VERDICT_LIMIT: Duration = Duration::from_secs(3);
+
+/// The same after a read has failed, when the node has had its time already.
+const NEXT_VERDICT_LIMIT: Duration = Duration::from_millis(1);
 
 /// The watcher's limit for one confirmation. A copy that lags by less still has a known age.
 const WATCH_LIMIT: Duration = Duration::from_secs(60);
@@ -42,6 +51,20 @@ const UNLIMITED: u64 = u64::MAX;
 pub(crate) trait Source: Send + Sync {
     /// Starts a linearizable read, or a wait for a log index that is not visible yet.
     fn ask(&self, freshness: Freshness, limit: Option<Duration>) -> Arc<FreshSlot>;
+
+    /// Starts a current read whose error is the node's own, and so tells whether that
+    /// [is only behind](FreshError::is_only_behind).
+    fn ask_for_verdict(&self, limit: Option<Duration>) -> Arc<FreshSlot> {
+        self.ask(Freshness::Current, limit)
+    }
+
+    /// Why a guest or worker cannot ask anybody now.
+    fn absence(&self) -> Option<FreshError> {
+        None
+    }
+
+    /// Counts a read that fell back to the local copy.
+    fn count_stale_read(&self);
 
     /// True for an owner that is no node. Its lease never runs out, so it counts only while the
     /// owner [is alive](Source::is_alive).
@@ -256,17 +279,54 @@ impl Recency {
         if if wants_current { self.is_current(connection) } else { self.is_within(max_age) } {
             return Ok(None);
         }
-        let why = match self.failure() {
-            Some(why) => why,
-            None => {
-                let freshness =
-                    if wants_current { Freshness::Current } else { Freshness::Linearizable };
-                let Err(why) = self.ask_now(freshness, CONFIRM_LIMIT) else { return Ok(None) };
-                self.fail(&why);
-                why
-            }
+        let failure = self.failure();
+        let has_failed = failure.is_some();
+        let confirmed = match failure {
+            _ if wants_current => self.confirm_current(has_failed),
+            Some(why) => Err(why),
+            None => self.ask_now(Freshness::Linearizable, CONFIRM_LIMIT),
         };
-        if self.is_within(max_age) { Ok(Some(why)) } else { Err(too_old(max_age, &why)) }
+        let Err(why) = confirmed else { return Ok(None) };
+        if wants_current && why.is_only_behind() {
+            return Err(why.into_begin_error());
+        }
+        if !has_failed {
+            self.fail(&why);
+        }
+        if !self.is_within(max_age) {
+            return Err(too_old(max_age, &why));
+        }
+        self.source.count_stale_read();
+        Ok(Some(why))
+    }
+
+    /// Learns soon of a lost quorum, and otherwise waits as long as any current read.
+    fn confirm_current(&self, has_failed: bool) -> Result<(), FreshError> {
+        if self.fork_depth != quorate_forks::depth() {
+            return Err(BeginError::Forked.into());
+        }
+        if let Some(why) = self.source.absence().filter(|_| has_failed) {
+            return Err(why);
+        }
+        let limit = if has_failed { NEXT_VERDICT_LIMIT } else { VERDICT_LIMIT };
+        match self.await_verdict(Some(limit)) {
+            Err(why) if why.is_only_behind() => self.await_verdict(None),
+            verdict => verdict,
+        }
+    }
+
+    /// Gives a node or owner that is gone [`CONFIRM_LIMIT`] to come back.
+    fn await_verdict(&self, limit: Option<Duration>) -> Result<(), FreshError> {
+        let (at_ns, start) = (lease_clock_ns(), Instant::now());
+        let slot = self.source.ask_for_verdict(limit);
+        loop {
+            if let Some(answer) = slot.wait_for(PAUSE_MIN) {
+                return answer.map(|_| self.confirmed(at_ns));
+            }
+            if let Some(why) = self.source.absence().filter(|_| start.elapsed() >= CONFIRM_LIMIT) {
+                return Err(why);
+            }
+        }
     }
 
     fn ask_now(&self, freshness: Freshness, limit: Duration) -> Result<(), FreshError> {

@@ -123,6 +123,9 @@ impl From<BeginError> for Error {
             BeginError::Closed => Error::Closed,
             BeginError::Forked => Error::Forked,
             old @ BeginError::TooOld { .. } => Error::Unavailable(old.to_string()),
+            BeginError::NotFresh { reason, .. } => {
+                Error::Unavailable(format!("this copy of the file may be out of date: {reason}"))
+            }
             other => Error::Other(other.to_string()),
         }
     }

@@ -271,7 +271,8 @@ impl Files {
     ) -> Result<(Arc<Slot>, Head), Error> {
         Files::check_name(name)?;
         let database = self.database()?;
-        reads.before_open(&database)?;
+        // A connection that may create the file opens in any case, and its first read fails.
+        reads.before_open(&database).or_else(|why| if may_create { Ok(()) } else { Err(why) })?;
         if may_create {
             classes::add_to(&database)?;
         } else if !classes::are_in(database.dictionary()) {

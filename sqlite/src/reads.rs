@@ -18,6 +18,8 @@ static COMMITS: AtomicU64 = AtomicU64::new(0);
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Reads {
     freshness: Option<Freshness>,
+    /// `freshness=strict`: a current read that never falls back to the local copy.
+    is_strict: bool,
     /// `fresh=1`. Unlike the others, it holds for no attached file.
     is_fresh: bool,
     max_age: Option<Duration>,
@@ -35,20 +37,27 @@ pub(crate) struct OwnCommits {
 }
 
 impl Reads {
-    pub(crate) const LOCAL: Reads =
-        Reads { freshness: Some(Freshness::Local), is_fresh: false, max_age: None };
+    pub(crate) const LOCAL: Reads = Reads {
+        freshness: Some(Freshness::Local),
+        is_strict: false,
+        is_fresh: false,
+        max_age: None,
+    };
 
     pub(crate) fn of(
         parameter: &dyn Fn(&str) -> Option<String>,
         is_fresh: bool,
     ) -> Result<Reads, Error> {
         let invalid = |text: &str| Error::Invalid(text.to_owned());
-        let freshness = match parameter("freshness").as_deref() {
+        let word = parameter("freshness");
+        let freshness = match word.as_deref() {
             None => None,
             Some("local") => Some(Freshness::Local),
-            Some("current") => Some(Freshness::Current),
+            Some("current" | "strict") => Some(Freshness::Current),
             Some("linearizable") => Some(Freshness::Linearizable),
-            Some(_) => return Err(invalid("freshness= must be local, current or linearizable")),
+            Some(_) => {
+                return Err(invalid("freshness= must be local, current, strict or linearizable"));
+            }
         };
         if is_fresh && freshness.is_some_and(|it| it != Freshness::Linearizable) {
             return Err(invalid("fresh=1 means freshness=linearizable. Set only one of them"));
@@ -57,12 +66,15 @@ impl Reads {
             let age = text.parse().ok().and_then(|it| Duration::try_from_secs_f64(it).ok());
             age.ok_or_else(|| invalid("max_age= must be a number of seconds, such as 5 or 0.5"))
         });
-        Ok(Reads { freshness, is_fresh, max_age: max_age.transpose()? })
+        let is_strict = word.as_deref() == Some("strict");
+        Ok(Reads { freshness, is_strict, is_fresh, max_age: max_age.transpose()? })
     }
 
     /// An attached file takes from the main file what its own URI leaves open.
     pub(crate) fn inherit(&mut self, main: Reads) {
-        self.freshness = self.freshness.or(main.freshness);
+        if self.freshness.is_none() {
+            (self.freshness, self.is_strict) = (main.freshness, main.is_strict);
+        }
         self.max_age = self.max_age.or(main.max_age);
     }
 
@@ -77,15 +89,21 @@ impl Reads {
         })
     }
 
-    /// Lets a new connection find the files of earlier ones, on whichever node. Without a quorum
-    /// it opens all the same.
+    /// Lets a new connection find the files of earlier ones, on whichever node. After an error it
+    /// cannot tell that a file is missing.
     pub(crate) fn before_open(&self, database: &Database) -> Result<(), Error> {
         if self.freshness(database) != Freshness::Current {
             return catch_up(database);
         }
-        // Data that is too old fails the first read, where the reason can be asked for.
-        let _ = database.connect_internal()?.fresh_if_possible(true, None);
-        Ok(())
+        let connection = database.connect_internal()?;
+        if self.is_strict {
+            return Ok(connection.fresh(Freshness::Current, None).map(drop)?);
+        }
+        match connection.fresh_if_possible(true, None) {
+            Err(behind @ BeginError::NotFresh { .. }) => Err(behind.into()),
+            // Data that is too old fails the first read, where the reason can be asked for.
+            _ => Ok(()),
+        }
     }
 
     /// Waits until a transaction may begin. Returns why the copy may be older than was asked.
@@ -98,6 +116,10 @@ impl Reads {
         match self.freshness(database) {
             Freshness::Linearizable => {
                 connection.fresh(Freshness::Linearizable, None)?;
+                Ok(None)
+            }
+            Freshness::Current if self.is_strict => {
+                connection.fresh(Freshness::Current, None)?;
                 Ok(None)
             }
             Freshness::Current => Ok(connection.fresh_if_possible(true, self.max_age)?),

@@ -49,7 +49,7 @@ pub(crate) enum Action {
 #[derive(Args, Debug)]
 pub(crate) struct Run {
     /// Freshness of the program's reads [default: current with --attach, local with --node]
-    #[arg(long, value_parser = ["local", "current", "linearizable"])]
+    #[arg(long, value_parser = ["local", "current", "strict", "linearizable"])]
     pub(super) freshness: Option<String>,
 
     /// Fail a read if the data may be older than this

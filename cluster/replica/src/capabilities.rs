@@ -109,6 +109,9 @@ pub const READS_EMPTYINGS: u64 = 1 << 52;
 /// guest without it is admitted while the cluster's schema has one.
 pub const READS_KEY_SUFFIXES: u64 = 1 << 57;
 
+/// In a guest's hello and in its welcome: the application knows current reads by the node's lease.
+pub const READS_GUEST_LEASES: u64 = 1 << 58;
+
 /// Capability: as a follower, the application reports that it is still receiving or working off its
 /// entries. A peer without it never counts as stalled while it answers heartbeats.
 pub const TELLS_PROGRESS: u64 = 1 << 61;

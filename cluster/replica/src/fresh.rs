@@ -20,8 +20,8 @@ pub enum Freshness {
     /// Everything that any node had acknowledged before the call. One round of messages.
     Linearizable,
     /// Everything that any node had acknowledged before the call, without a message: the node keeps
-    /// a read lease, which its workers share. Without a lease, as in a guest, it takes one round of
-    /// messages.
+    /// a read lease, which its workers share. A guest asks its node, which answers by that lease.
+    /// Without a lease it takes one round of messages.
     ///
     /// A lease assumes that no node's clock runs more than 25 % faster than another's. A commit
     /// that is not acknowledged yet may be seen on one node, and missed by a later read on another.
@@ -107,6 +107,15 @@ impl FreshError {
             Self::Stopped => NODE_IS_STOPPED.to_owned(),
             other => other.to_string(),
         }
+    }
+
+    /// True if the time ran out at a node that has a leader and a quorum.
+    #[doc(hidden)]
+    pub fn is_only_behind(&self) -> bool {
+        matches!(
+            self,
+            Self::TimedOut { .. } | Self::NoQuorum { reason: QuorumReason::LeaderSilent { .. } }
+        )
     }
 
     /// The error of a `begin` that has not named its freshness.

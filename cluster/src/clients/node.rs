@@ -9,6 +9,7 @@ use quorate_engine::{
 
 use crate::calls::CallHandle;
 use crate::error::{ClusterError, OutcomeError};
+use crate::fresh::Freshness;
 use crate::procedure::{CallError, CallRequest, Permit};
 use crate::slot::{CommitSlot, FreshSlot, Slot};
 use crate::wire::guest::{Change, Standing};
@@ -33,8 +34,11 @@ pub(crate) trait Node: Send + Sync {
     fn standing(&self, slot: Arc<Slot<Standing>>);
 
     /// Fills the slot once everything that was committed before now is visible, unless it has
-    /// ended.
-    fn fresh(&self, limit_ms: u64, slot: Arc<FreshSlot>);
+    /// ended. A current read also asks for a lease.
+    fn fresh(&self, freshness: Freshness, limit_ms: u64, slot: Arc<FreshSlot>);
+
+    /// Counts a client's reads that fell back to its local copy.
+    fn count_stale_reads(&self, _count: u32) {}
 
     /// `None` for a standalone database, which has no guests and gives its calls no ids.
     fn reservations(&self) -> Option<&dyn Reservations>;

@@ -310,13 +310,14 @@ impl Connection {
         recency.confirm(&self.engine, freshness.unwrap_or_else(|| recency.default_freshness()))
     }
 
-    /// For a reader that prefers old data to an error. With `wants_current` it tries for
-    /// [`Freshness::Current`]. It waits for a second at most, and after a failure not at all until
-    /// the data was confirmed again. Returns why the data may be old, if that was not had.
+    /// For a reader that prefers old data to an error while there is no quorum. With
+    /// `wants_current` it waits for [`Freshness::Current`]. Returns why the data may be old, if it
+    /// was not confirmed.
     ///
     /// # Errors
     ///
-    /// [`BeginError::TooOld`] by `max_age`, or by the database's.
+    /// [`BeginError::TooOld`] by `max_age`, or by the database's. [`BeginError::NotFresh`] if the
+    /// node has a quorum, and current data did not arrive in time.
     #[doc(hidden)]
     pub fn fresh_if_possible(
         &self,

@@ -302,6 +302,7 @@ impl Runtime {
         if let Some(arbiter) = &mut health.arbiter {
             arbiter.address = self.asker.address().map(str::to_owned);
         }
+        health.lease = Some(self.lease_status());
         health.commits_per_second = Some(self.checkups.counted.2);
         health.latency = self.checkups.latency.clone();
         health.leader_changes = self.status_log.leader_changes;

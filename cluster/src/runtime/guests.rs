@@ -19,8 +19,8 @@ use crate::rights::UserRole;
 use crate::wall_clock::unix_ms;
 use crate::wire::guest::Standing;
 use crate::wire::{
-    READS_CLIENT_IDS, READS_EMPTYINGS, READS_GUEST_CALLS, READS_GUEST_CHANGES, READS_KEY_SUFFIXES,
-    WANTS_BACKUP,
+    READS_CLIENT_IDS, READS_EMPTYINGS, READS_GUEST_CALLS, READS_GUEST_CHANGES, READS_GUEST_LEASES,
+    READS_KEY_SUFFIXES, WANTS_BACKUP,
 };
 
 /// This many operators can visit even if other guests have taken all places.
@@ -114,6 +114,7 @@ impl Runtime {
                 | READS_EMPTYINGS
                 | READS_GUEST_CALLS
                 | READS_GUEST_CHANGES
+                | READS_GUEST_LEASES
                 | WANTS_BACKUP);
         let Some(line) = self.transport().release_guest(token, version, granted) else { return };
         self.guests.count += 1;

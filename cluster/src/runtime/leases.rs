@@ -11,6 +11,7 @@ use quorate_engine::Index;
 use super::command::Command;
 use super::{Runtime, Shared};
 use crate::fresh::Freshness;
+use crate::health::LeaseStatus;
 use crate::recency::{Source, failed};
 use crate::replica::LEASE_WAIT_MS;
 use crate::slot::{FreshSlot, Slot};
@@ -28,6 +29,12 @@ impl Runtime {
         self.applier.database().show_lease(deadline_ns);
     }
 
+    pub(super) fn lease_status(&self) -> LeaseStatus {
+        let mut status = self.replica.lease_status();
+        status.stale_reads = self.shared.stale_reads.load(Ordering::Relaxed);
+        status
+    }
+
     pub(super) fn show_acknowledged(&self) {
         let index = self.replica.acknowledged().0;
         if self.shared.acknowledged.load(Ordering::Relaxed) < index {
@@ -39,6 +46,10 @@ impl Runtime {
 impl Source for Shared {
     fn ask(&self, freshness: Freshness, limit: Option<Duration>) -> Arc<FreshSlot> {
         self.start_fresh(freshness, limit).unwrap_or_else(failed)
+    }
+
+    fn count_stale_read(&self) {
+        self.stale_reads.fetch_add(1, Ordering::Relaxed);
     }
 }
 

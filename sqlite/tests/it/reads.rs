@@ -1,7 +1,11 @@
 //! Which commits a read sees, and what it does when that cannot be confirmed.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
 use quorate::{Database, GuestOptions};
-use quorate_kit::until;
+use quorate_kit::{Relay, until};
 use quorate_sqlite::rusqlite::Connection;
 use quorate_sqlite::{Error, Files};
 
@@ -56,8 +60,11 @@ fn without_a_quorum_reads_go_on_unless_the_uri_forbids_it() {
     run(&connect(cluster.db(0)), "ATTACH 'other' AS o; CREATE TABLE o.u AS SELECT 1 AS n");
     let uris = ["", "max_age=3600", "max_age=0.2", "freshness=local&max_age=0.2", "fresh=1"];
     let [usual, patient, limited, local, fresh] = uris.map(|it| connect_with(cluster.db(0), it));
+    let [named, strict] =
+        ["current", "strict"].map(|it| connect_with(cluster.db(0), &format!("freshness={it}")));
     run(&limited, "ATTACH 'other' AS o");
-    for connection in [&usual, &patient, &limited, &local, &fresh] {
+    run(&strict, "ATTACH 'other' AS o");
+    for connection in [&usual, &patient, &limited, &local, &fresh, &named, &strict] {
         until(|| connection.execute_batch(READ).is_ok());
     }
 
@@ -70,6 +77,12 @@ fn without_a_quorum_reads_go_on_unless_the_uri_forbids_it() {
         assert!(reason(connection).contains("max_age (200 ms)"), "{}", reason(connection));
     }
     assert!(fresh.execute_batch(READ).is_err());
+    assert!(ask::<u32>(&named, READ) == 0 && reason(&named).contains("the local copy was read"));
+    for sql in [READ, "SELECT n FROM u"] {
+        assert!(strict.execute_batch(sql).is_err());
+        assert!(matches!(Error::take_last(), Some(Error::Unavailable(_))));
+    }
+    assert!(cluster.db(0).health().lease.unwrap().stale_reads >= 3);
 }
 
 #[test]
@@ -83,4 +96,22 @@ fn a_guest_asks_for_current_reads_and_gets_them_again_after_an_outage() {
     assert!(reason(&app).contains("the local copy was read"), "{}", reason(&app));
     relay.heal();
     until(|| ask::<u32>(&app, READ) == 1 && reason(&app).is_empty());
+}
+
+#[test]
+fn a_current_read_waits_for_a_commit_that_arrives_late() {
+    let cluster = start(&[1]);
+    let is_late = Arc::new(AtomicBool::new(false));
+    let delays = Arc::clone(&is_late);
+    let relay = Relay::filtered(&cluster.db(0).nodes()[0].addr, move |_, _| {
+        if delays.swap(false, Ordering::Relaxed) {
+            std::thread::sleep(Duration::from_millis(1_500));
+        }
+        true
+    });
+    let options = GuestOptions::default().with_addresses::<String>([]);
+    let app = connect_with(&Database::visit(&relay.addr(), options).unwrap(), "freshness=current");
+    is_late.store(true, Ordering::Relaxed);
+    run(&connect(cluster.db(0)), ADD);
+    assert_eq!((ask::<u32>(&app, READ), reason(&app).as_str()), (1, ""));
 }

@@ -72,7 +72,8 @@ def connect(
     as ``file:app?freshness=local&max_age=5``. With ``read_only`` the file must exist. If it cannot
     be opened, ``sqlite3.OperationalError`` gives the reason.
 
-    On a node or worker, each transaction sees every acknowledged commit while there is a quorum.
+    On a node or worker, each transaction sees every acknowledged commit, or fails. Without a quorum
+    it reads the local copy with a warning, unless the URI has ``freshness=strict``.
     With ``fresh`` each is linearizable, also on a guest, and fails without a quorum.
 
     The connection keeps the database alive. After ``db.close()`` and in a forked child it fails.

@@ -61,6 +61,8 @@ pub(super) struct InFlight {
     pub(super) node_takes_changes: bool,
     /// Whether it takes their calls, and has services.
     pub(super) node_takes_calls: bool,
+    /// Whether it answers current reads by its lease.
+    pub(super) node_shares_lease: bool,
     /// Only a worker has one.
     pub(super) owner: Option<OwnerTerms>,
 }
@@ -102,6 +104,7 @@ impl InFlight {
             heard: Vec::new(),
             node_takes_changes: true,
             node_takes_calls: true,
+            node_shares_lease: true,
             owner: None,
         }
     }
@@ -155,7 +158,12 @@ impl InFlight {
             if let Some(answer) = refusal(pending, self.node_takes_changes, self.node_takes_calls) {
                 pending.progress = Progress::Answered(Index(0), answer);
             } else if pending.is_under_way() || under_way[lane as usize] < room_in(lane) {
-                let request = next_request(pending, &self.database, self.owner, now);
+                let request = match next_request(pending, &self.database, self.owner, now) {
+                    Request::Current { limit_ms } if !self.node_shares_lease => {
+                        Request::Fresh { limit_ms }
+                    }
+                    request => request,
+                };
                 send_request(line, *token, request)?;
                 pending.progress =
                     Progress::Sent(line.written_bytes() + line.unsent_bytes() as u64);
@@ -251,6 +259,9 @@ impl InFlight {
                 Heard::Continues => Progress::Unsent(now),
                 Heard::Pauses => Progress::Unsent(now + AGAIN),
             },
+            _ if matches!(answer, Answer::Behind | Answer::Fresh(Err(_))) => {
+                Progress::Answered(Index(0), answer)
+            }
             _ => Progress::Answered(after, answer),
         };
         if pending.id().is_none() && matches!(pending.progress, Progress::Unsent(_)) {

@@ -139,6 +139,9 @@ impl Pending {
             (Reply::Fresh { slot, .. }, Answer::Fresh(result)) => {
                 slot.fill(result.map(|()| visible).map_err(no_quorum));
             }
+            (Reply::Fresh { limit_ms, slot }, Answer::Behind) => {
+                slot.fill(Err(FreshError::TimedOut { limit_ms, visible }));
+            }
             (Reply::Outcome(slot), Answer::Outcome(result)) => slot.fill(result),
             // This node did nothing, but the earlier one may have.
             (
@@ -208,6 +211,6 @@ impl Pending {
     }
 }
 
-fn no_quorum(why: String) -> FreshError {
+pub(super) fn no_quorum(why: String) -> FreshError {
     FreshError::NoQuorum { reason: QuorumReason::Guest { why } }
 }

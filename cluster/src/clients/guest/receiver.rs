@@ -70,6 +70,8 @@ pub(super) struct Receiver {
     /// For each ping, the log index that the node answered with, and when the ping was sent.
     unconfirmed: VecDeque<(Index, Instant)>,
     troubled_since: Option<Instant>,
+    /// See [`RequestQueue::note_silence`].
+    pinged_at: Option<Instant>,
     search: Option<mpsc::Receiver<Result<Found, NotFound>>>,
     search_at: Instant,
     /// The pause after the next round that fails.
@@ -101,6 +103,7 @@ impl Receiver {
             ping_at: now,
             unconfirmed: VecDeque::new(),
             troubled_since: None,
+            pinged_at: None,
             search: None,
             search_at: now,
             pause: PAUSE_MIN,
@@ -165,6 +168,8 @@ impl Receiver {
     fn talk(&mut self) -> io::Result<bool> {
         let Some(mut line) = self.line.take() else { return Ok(false) };
         let read = line.read();
+        self.pinged_at.take_if(|_| matches!(read, Ok(true)));
+        self.request_queue.note_silence(self.pinged_at);
         while let Some(payload) = line.next_payload()? {
             let message = FromNode::decode(payload).map_err(io::Error::other)?;
             self.hear(message)?;
@@ -172,7 +177,12 @@ impl Receiver {
         let (has_read, now) = (read?, Instant::now());
         if now >= self.ping_at {
             self.ping_at = now + PING;
+            self.pinged_at.get_or_insert(now);
             line.send(FromGuest::Ping(millis(now - self.start)).encode())?;
+            let stale = self.request_queue.take_stale_reads();
+            if let Some(stale) = stale.filter(|_| self.in_flight.node_shares_lease) {
+                line.send(stale.encode())?;
+            }
         }
         if has_read {
             self.in_flight.await_changes_until(now + self.options.timeout.max(PATIENCE));
@@ -297,10 +307,12 @@ impl Receiver {
             takes_calls,
             takes_ids,
             takes_emptyings,
+            shares_lease,
         } = found;
         self.leave_node();
         (self.classes, self.in_flight.node_takes_changes) = (admitted.classes, takes_changes);
         self.in_flight.node_takes_calls = takes_calls;
+        self.in_flight.node_shares_lease = shares_lease;
         self.node_takes_ids = takes_ids;
         self.request_queue.state().node_takes_emptyings = takes_emptyings;
         let identify = FromGuest::Identify(self.request_queue.client_id.0).encode();
@@ -329,7 +341,8 @@ impl Receiver {
     }
 
     fn leave_node(&mut self) {
-        (self.line, self.troubled_since) = (None, None);
+        (self.line, self.troubled_since, self.pinged_at) = (None, None, None);
+        self.request_queue.set_cut_off(true);
         self.unconfirmed.clear();
         self.copy.break_off();
         self.in_flight.lost(u64::MAX, false); // any request may have arrived

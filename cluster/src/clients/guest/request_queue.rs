@@ -3,7 +3,7 @@
 //! commit path.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::task;
 use std::time::{Duration, Instant};
 
@@ -17,20 +17,21 @@ use quorate_forks::locks::{Condvar, Mutex, MutexGuard};
 use super::calls::Call;
 use super::commits::{Body, Commit, Ticket, Waiting};
 use super::error::TooSmall;
-use super::pending::{Pending, Reply};
+use super::pending::{Pending, Reply, no_quorum};
+use super::receiver::PATIENCE;
 use super::{GuestError, GuestOptions, GuestStatus};
 use crate::calls::{CallHandle, random_client_id};
 use crate::cancel::Canceller;
 use crate::client_id::ClientId;
 use crate::error::{OutcomeError, RejectReason};
-use crate::fresh::Freshness;
+use crate::fresh::{FreshError, Freshness};
 use crate::limits::{LIMIT_MAX, WRITE_SET_BYTES_MAX};
 use crate::procedure::{Budget, CallError, CallRequest, QueueId};
 use crate::recency::Source;
 use crate::replica::LEASE_WAIT_MS;
 use crate::slot::{FreshSlot, Slot};
 use crate::transport::Waker;
-use crate::wire::guest::{Change, Request};
+use crate::wire::guest::{Change, FromGuest, Request};
 
 /// Data that may be older than this counts as a problem.
 const AGE_MAX: Duration = Duration::from_secs(3);
@@ -56,6 +57,10 @@ pub(crate) struct RequestQueue {
     commits: AtomicU64,
     /// Every read lease is known to show the commits up to this log index.
     acknowledged: AtomicU64,
+    /// The client has no node or owner, or that has long been silent.
+    is_cut_off: AtomicBool,
+    /// The reads that fell back to the local copy, and of which no node has been told.
+    stale_reads: AtomicU32,
     waiting: Arc<Waiting>,
     budget: Arc<Budget>,
 }
@@ -99,6 +104,8 @@ impl RequestQueue {
             client_id: random_client_id(),
             commits: AtomicU64::new(0),
             acknowledged: AtomicU64::new(0),
+            is_cut_off: AtomicBool::new(false),
+            stale_reads: AtomicU32::new(0),
             waiting: Arc::default(),
             budget: Budget::new(CALLS_BYTES_MAX),
         }
@@ -189,9 +196,26 @@ impl RequestQueue {
         let reply = Reply::Fresh { limit_ms, slot: Arc::clone(&slot) };
         self.ask(match freshness {
             Freshness::AtLeast(index) => Pending::for_index(index, reply, limit),
+            Freshness::Current => Pending::new(Request::Current { limit_ms }, reply, limit),
             _ => Pending::new(Request::Fresh { limit_ms }, reply, limit),
         });
         slot
+    }
+
+    /// Follows each attempt to read from the node or owner. `pinged_at` is the time of the oldest
+    /// ping after which nothing has come.
+    pub(super) fn note_silence(&self, pinged_at: Option<Instant>) {
+        self.set_cut_off(pinged_at.is_some_and(|at| at.elapsed() >= PATIENCE));
+    }
+
+    pub(super) fn set_cut_off(&self, is_cut_off: bool) {
+        self.is_cut_off.store(is_cut_off, Ordering::Relaxed);
+    }
+
+    /// The message that tells the node of the stale reads since the last one, if there were any.
+    pub(super) fn take_stale_reads(&self) -> Option<FromGuest> {
+        let count = self.stale_reads.swap(0, Ordering::Relaxed);
+        (count > 0).then_some(FromGuest::StaleReads(count))
     }
 
     /// The slot is filled once a worker's owner has published `index`, and its events have come.
@@ -324,6 +348,25 @@ impl RequestQueue {
 impl Source for RequestQueue {
     fn ask(&self, freshness: Freshness, limit: Option<Duration>) -> Arc<FreshSlot> {
         self.fresh(freshness, limit)
+    }
+
+    fn ask_for_verdict(&self, limit: Option<Duration>) -> Arc<FreshSlot> {
+        let limit = limit.unwrap_or(self.timeout);
+        let (limit_ms, slot) = (millis(limit), Slot::new());
+        let reply = Reply::Fresh { limit_ms, slot: Arc::clone(&slot) };
+        self.ask(Pending::new(Request::Current { limit_ms }, reply, limit + ANSWER_SLACK));
+        slot
+    }
+
+    fn absence(&self) -> Option<FreshError> {
+        self.is_cut_off.load(Ordering::Relaxed).then(|| {
+            let trouble = self.state().trouble.clone();
+            no_quorum(trouble.unwrap_or_else(|| "the node or owner is not responding".to_owned()))
+        })
+    }
+
+    fn count_stale_read(&self) {
+        self.stale_reads.fetch_add(1, Ordering::Relaxed);
     }
 }
 

@@ -12,7 +12,7 @@ use crate::error::RejectReason;
 use crate::transport::Line;
 use crate::wire::guest::{Admitted, FromGuest, FromNode, Visit};
 use crate::wire::{
-    READS_CLIENT_IDS, READS_EMPTYINGS, READS_GUEST_CALLS, READS_GUEST_CHANGES,
+    READS_CLIENT_IDS, READS_EMPTYINGS, READS_GUEST_CALLS, READS_GUEST_CHANGES, READS_GUEST_LEASES,
     READS_GUEST_SCHEMA_CHANGES, READS_GUESTS,
 };
 
@@ -32,6 +32,8 @@ pub(super) struct Found {
     pub(super) takes_ids: bool,
     /// Whether it takes write sets that empty a class.
     pub(super) takes_emptyings: bool,
+    /// Whether it answers their current reads by its lease.
+    pub(super) shares_lease: bool,
 }
 
 /// Tries `address`, then the others of the options. The error is that of `address`.
@@ -93,6 +95,7 @@ fn ask(
     let takes_calls = client.is_granted(READS_GUEST_CALLS);
     let takes_ids = client.is_granted(READS_CLIENT_IDS);
     let takes_emptyings = client.is_granted(READS_EMPTYINGS);
+    let shares_lease = client.is_granted(READS_GUEST_LEASES);
     let line = client.into_line().map_err(GuestError::Io)?;
     Ok(Found {
         line,
@@ -104,6 +107,7 @@ fn ask(
         takes_calls,
         takes_ids,
         takes_emptyings,
+        shares_lease,
     })
 }
 
@@ -120,6 +124,7 @@ pub(super) fn knock(
         | READS_GUEST_CHANGES
         | READS_GUEST_CALLS
         | READS_GUEST_SCHEMA_CHANGES
+        | READS_GUEST_LEASES
         | READS_CLIENT_IDS
         | needed;
     let mut client = AdminClient::dial(address, timeout, credentials, wanted)?;

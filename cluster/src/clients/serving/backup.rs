@@ -11,7 +11,7 @@ use tracing::info;
 use super::UNSENT_BYTES_MAX;
 use super::requests::TICK;
 use super::visit::Host;
-use crate::fresh::FreshError;
+use crate::fresh::{FreshError, Freshness};
 use crate::slot::Slot;
 use crate::transport::{Line, Watch};
 use crate::wall_clock::unix_ms;
@@ -41,7 +41,7 @@ pub(super) fn start(host: Host, mut line: Line, admitted: Admitted) -> io::Resul
 /// Why the node cannot show that it has all commits.
 fn lag(host: &Host) -> Option<FreshError> {
     let slot = Slot::new();
-    host.node.fresh(FRESH_LIMIT.as_millis() as u64, Arc::clone(&slot));
+    host.node.fresh(Freshness::Linearizable, FRESH_LIMIT.as_millis() as u64, Arc::clone(&slot));
     slot.wait_for(2 * FRESH_LIMIT).map_or(Some(FreshError::NotListening), Result::err)
 }
 

@@ -25,7 +25,7 @@ use super::{Common, Jobs};
 use crate::calls::{CallHandle, Client, Departure};
 use crate::client_id::ClientId;
 use crate::error::OutcomeError;
-use crate::fresh::FreshError;
+use crate::fresh::{FreshError, Freshness};
 use crate::limits::LIMIT_MAX;
 use crate::procedure::{CallError, CallRequest};
 use crate::rights::{AUDIT, Caller, Denied, REVOKED_CLASS, described_change};
@@ -75,7 +75,7 @@ pub(super) struct Requests {
 enum Awaited {
     Known(Answer),
     Commit(Arc<CommitSlot>),
-    Fresh(Arc<FreshSlot>),
+    Fresh(Freshness, Arc<FreshSlot>),
     Call(CallHandle),
     Job(Arc<Slot<Answer>>),
 }
@@ -128,6 +128,7 @@ impl Requests {
                 self.ping = Some((at_ms, slot));
             }
             FromGuest::Ping(_) => {}
+            FromGuest::StaleReads(count) => self.common.node.count_stale_reads(count),
             FromGuest::Identify(id) => Arc::make_mut(&mut self.client).id = ClientId(id),
             FromGuest::Goodbye => {
                 self.departure = Departure::Ended;
@@ -236,9 +237,10 @@ impl Requests {
             Request::Call { .. } | Request::Service(_) => {
                 Answer::Call(Err(CommitError::Denied { reason }.into()))
             }
-            Request::Fresh { .. } | Request::Reach { .. } | Request::Report(_) => {
-                Answer::Fresh(Err(reason))
-            }
+            Request::Fresh { .. }
+            | Request::Current { .. }
+            | Request::Reach { .. }
+            | Request::Report(_) => Answer::Fresh(Err(reason)),
             Request::Outcome(_) => Answer::Outcome(Err(OutcomeError::Denied)),
             Request::Change(_) => Answer::Change(Err(SchemaChangeError::Denied { reason })),
         }
@@ -253,12 +255,9 @@ impl Requests {
             Request::Submit { submission, limit_ms, everywhere } => {
                 Awaited::Commit(self.submit(submission, commit_options(limit_ms, everywhere)))
             }
-            Request::Fresh { limit_ms } => {
-                let slot = self.slot();
-                let limit_ms = limit_ms.clamp(1, LIMIT_MAX.as_millis() as u64);
-                self.common.node.fresh(limit_ms, Arc::clone(&slot));
-                Awaited::Fresh(slot)
-            }
+            Request::Fresh { limit_ms } => self.confirm(Freshness::Linearizable, limit_ms),
+            Request::Current { .. } if self.has_lease() => Awaited::Known(Answer::Fresh(Ok(()))),
+            Request::Current { limit_ms } => self.confirm(Freshness::Current, limit_ms),
             Request::Commit { .. } | Request::Reach { .. } | Request::Report(_) => {
                 Awaited::Known(Answer::Fresh(Err(NO_WORKER.into())))
             }
@@ -274,6 +273,18 @@ impl Requests {
                 started(services.ask(request, &self.client, applier.database()))
             }
         })
+    }
+
+    /// The answer names a log index that is read after this, so it covers what the lease promises.
+    fn has_lease(&self) -> bool {
+        self.common.applier.database().connect_internal().is_ok_and(|it| it.has_lease())
+    }
+
+    fn confirm(&self, freshness: Freshness, limit_ms: u64) -> Awaited {
+        let slot = self.slot();
+        let limit_ms = limit_ms.clamp(1, LIMIT_MAX.as_millis() as u64);
+        self.common.node.fresh(freshness, limit_ms, Arc::clone(&slot));
+        Awaited::Fresh(freshness, slot)
     }
 
     fn reserve(&self) -> io::Result<Answer> {
@@ -404,10 +415,13 @@ impl Awaited {
         match self {
             Self::Known(answer) => Some(answer.clone()),
             Self::Commit(slot) => slot.try_wait().map(Answer::Commit),
-            Self::Fresh(slot) => Some(Answer::Fresh(match slot.try_wait()? {
+            Self::Fresh(freshness, slot) => Some(Answer::Fresh(match slot.try_wait()? {
                 Ok(_) => Ok(()),
                 // The connection is about to end, and the client then asks the next node.
                 Err(FreshError::Stopped) => return None,
+                Err(why) if *freshness == Freshness::Current && why.is_only_behind() => {
+                    return Some(Answer::Behind);
+                }
                 Err(FreshError::NoQuorum { reason }) => Err(reason.to_string()),
                 Err(other) => Err(format!("the guest's node reports: {other}")),
             })),

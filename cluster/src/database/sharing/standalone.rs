@@ -13,6 +13,7 @@ use crate::calls::{Alone, CallHandle};
 use crate::clients::serving::Jobs;
 use crate::clients::{Node, Reservations};
 use crate::error::{ClusterError, OutcomeError};
+use crate::fresh::Freshness;
 use crate::procedure::{CallError, CallRequest, Permit, QueueId};
 use crate::slot::{FreshSlot, Slot};
 use crate::wire::guest::{Change, Standing};
@@ -53,7 +54,7 @@ impl Node for Standalone {
         slot.fill(Standing::default());
     }
 
-    fn fresh(&self, _: u64, slot: Arc<FreshSlot>) {
+    fn fresh(&self, _: Freshness, _: u64, slot: Arc<FreshSlot>) {
         slot.fill(Ok(self.held.database.visible_index()));
     }
 

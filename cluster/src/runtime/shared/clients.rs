@@ -40,8 +40,12 @@ impl Node for Shared {
         self.tell(Command::Standing(slot));
     }
 
-    fn fresh(&self, limit_ms: u64, slot: Arc<FreshSlot>) {
-        self.tell(Command::Fresh { freshness: Freshness::Linearizable, limit_ms, slot });
+    fn fresh(&self, freshness: Freshness, limit_ms: u64, slot: Arc<FreshSlot>) {
+        self.tell(Command::Fresh { freshness, limit_ms, slot });
+    }
+
+    fn count_stale_reads(&self, count: u32) {
+        self.stale_reads.fetch_add(count.into(), Ordering::Relaxed);
     }
 
     fn reservations(&self) -> Option<&dyn Reservations> {

@@ -131,6 +131,8 @@ pub(crate) struct Shared {
     pub(super) excused_ms: AtomicU64,
     /// Every read lease shows the commits up to this log index.
     pub(super) acknowledged: AtomicU64,
+    /// See [`LeaseStatus::stale_reads`](crate::LeaseStatus::stale_reads).
+    pub(super) stale_reads: AtomicU64,
     /// The queue may hold commits.
     has_queue: AtomicBool,
     /// Counts the commits that got room after waiting for it, or a place in a line.
@@ -198,6 +200,7 @@ impl Shared {
             is_encrypted: AtomicBool::new(false),
             post: OnceLock::new(),
             loan: Loan::default(),
+            stale_reads: AtomicU64::new(0),
             itself: Weak::clone(itself),
             limits,
             all_read_patches: AtomicBool::new(false),

@@ -1,9 +1,11 @@
 //! Current reads, the default freshness and `max_age`, in real nodes, their workers and guests.
 
+use std::task::Waker;
 use std::time::{Duration, Instant};
 
+use quorate_cluster::{LeaderLock, LockStatus};
 use quorate_kit::Relay;
-use quorate_kit::cluster::Node;
+use quorate_kit::cluster::{Node, Tweak};
 
 use super::*;
 
@@ -17,13 +19,17 @@ struct Site {
 
 impl Site {
     fn start(freshness: Freshness) -> Self {
+        Self::start_with(freshness, |params| params)
+    }
+
+    fn start_with(freshness: Freshness, tweak: Tweak) -> Self {
         let (addresses, name) = (free_addresses(3), new_name());
         let relays = [Relay::to(&addresses[0]), Relay::to(&addresses[1])];
         let relayed = vec![relays[0].addr(), relays[1].addr(), addresses[2].clone()];
         let nodes = side_by_side(0..3, |id| {
             let list = if id == 2 { &relayed } else { &addresses };
             // The last node never leads.
-            let options = Options::from(params(list, &[2, 2, 1], id)).freshness(freshness);
+            let options = Options::from(tweak(params(list, &[2, 2, 1], id))).freshness(freshness);
             counters::open(if id == 2 { options.shared(&name) } else { options }).unwrap()
         });
         Self { nodes, relays, name, address: addresses[2].clone() }
@@ -151,8 +157,70 @@ fn a_tolerant_reader_gets_the_local_copy_while_there_is_no_quorum() {
     let strict = con.fresh_if_possible(true, Some(Duration::from_millis(100)));
     assert!(matches!(strict, Err(BeginError::TooOld { .. })), "{strict:?}");
     assert!(con.fresh_if_possible(true, Some(PATIENCE * 10)).unwrap().is_some());
+    let stale_reads = || site.nodes[2].db.health().lease.unwrap().stale_reads;
+    eventually("the owner has counted its worker's reads", || stale_reads() == 2);
     site.relays.iter().for_each(Relay::heal);
     eventually("it is current again", || con.fresh_if_possible(true, None) == Ok(None));
+}
+
+#[test]
+fn a_tolerant_reader_fails_while_its_node_is_only_behind() {
+    let site = Site::start_with(Freshness::Local, |mut params| {
+        (params.election_timeout_ms, params.commit_limit_ms) = (20_000, 1_000);
+        params.departed_after_ms = 20_000;
+        params.with_read_leases(false)
+    });
+    let timeout = Duration::from_secs(1);
+    let worker = Database::attach(&site.name, AttachOptions::default().with_timeout(timeout));
+    let guest = GuestOptions::default().with_timeout(timeout).with_addresses([""; 0]);
+    let (worker, guest) = (worker.unwrap(), Database::visit(&site.address, guest).unwrap());
+    let all = [&site.nodes[2].db, &worker, &guest];
+    let read = |db: &Database| db.connect().unwrap().fresh_if_possible(true, None);
+    site.relays.iter().for_each(Relay::freeze);
+    for read in side_by_side(all, read) {
+        assert!(matches!(read, Err(BeginError::NotFresh { .. })), "{read:?}");
+    }
+    site.relays.iter().for_each(Relay::heal);
+    all.into_iter().for_each(|db| eventually("it reads again", || read(db) == Ok(None)));
+    assert_eq!(site.nodes[2].db.health().lease.unwrap().stale_reads, 0);
+}
+
+#[test]
+fn a_guests_reads_get_its_node_a_lease_and_then_ask_no_leader() {
+    let site = Site::start(Freshness::Local);
+    let guest = Database::visit(&site.address, GuestOptions::default()).unwrap();
+    let lease = || site.nodes[2].db.health().lease.unwrap();
+    eventually("a read has used the lease", || {
+        let before = lease().unleased_reads;
+        begin_as(&guest, Freshness::Current).unwrap();
+        before > 0 && lease().unleased_reads == before
+    });
+    site.relays.iter().for_each(Relay::freeze);
+    try_add(&site.nodes[0].db, "n", 1).unwrap();
+    let read = guest.connect().unwrap().fresh(Freshness::Current, Some(Duration::from_millis(100)));
+    assert!(read.is_err(), "the lease has run out, and the commit is missing");
+}
+
+#[test]
+fn a_node_that_ends_gives_up_its_workers_locks_but_not_its_guests() {
+    let mut site = Site::start(Freshness::Local);
+    let guest = GuestOptions::default().with_addresses([""; 0]);
+    let clients = [attach(&site.name), Database::visit(&site.address, guest).unwrap()];
+    let _locks = [(&clients[0], "worker"), (&clients[1], "guest")].map(|(db, key)| {
+        let mut lock = LeaderLock::new(db, "A", key);
+        lock.request(Duration::ZERO);
+        eventually("it is held", || {
+            lock.poll(Waker::noop()).is_ok() && *lock.status() == LockStatus::Held
+        });
+        lock
+    });
+    site.nodes[2].db.connect().unwrap().detach().unwrap();
+    site.nodes.truncate(2);
+    // Without a waiter, silence would never end a lock.
+    eventually("only the guest holds one", || {
+        let holders = LeaderLock::holders(&site.nodes[0].db, "A", PATIENCE).unwrap();
+        holders.iter().map(|holder| &holder.key).eq(["guest"])
+    });
 }
 
 #[test]

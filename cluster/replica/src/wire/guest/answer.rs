@@ -19,6 +19,8 @@ pub enum Answer {
     Commit(Result<Acknowledged, CommitError>),
     /// The error is a human-readable text.
     Fresh(Result<(), String>),
+    /// Only for `Current`: the time is over, although the node has a leader and a quorum.
+    Behind,
     Outcome(Result<Outcome, OutcomeError>),
     Change(Result<Index, SchemaChangeError>),
     /// Also the answer of a service.
@@ -60,6 +62,7 @@ wire_cases!(Answer, "unknown answer to a guest", {
         => [Self::Call(Ok(CallResult { bytes, index }))],
     16 (error) => [Self::Call(Err(error))],
     20 (report) => [Self::Report(report)],
+    21 () => [Self::Behind],
 } else {
     Self::Outcome(Ok(Outcome::Unknown)) => Self::Outcome(Err(OutcomeError::TimedOut)),
     Self::Outcome(Err(other)) => {

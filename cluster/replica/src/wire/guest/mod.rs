@@ -64,6 +64,8 @@ pub enum FromGuest {
     Goodbye,
     /// A worker has had current readers, so its owner should keep a read lease.
     WantsLease,
+    /// So many more reads fell back to the local copy; only for a node with `READS_GUEST_LEASES`.
+    StaleReads(u32),
 }
 
 /// A guest's first message.
@@ -86,6 +88,8 @@ pub enum Request {
     Submit { submission: Arc<[u8]>, limit_ms: Option<u64>, everywhere: bool },
     /// Report the log index that a linearizable read must see.
     Fresh { limit_ms: u64 },
+    /// The same for a current read; only for a node with `READS_GUEST_LEASES`.
+    Current { limit_ms: u64 },
     /// Report the outcome of a transaction.
     Outcome(TransactionId),
     /// Change the schema; only for a node with `READS_GUEST_CHANGES`. It may be repeated.
@@ -108,7 +112,7 @@ impl Request {
     /// The least role that may ask for this.
     pub fn needs(&self) -> UserRole {
         match self {
-            Self::Fresh { .. } | Self::Reach { .. } => UserRole::Reader,
+            Self::Fresh { .. } | Self::Current { .. } | Self::Reach { .. } => UserRole::Reader,
             // A question for an outcome can keep another caller's transaction from committing.
             Self::Reserve | Self::Submit { .. } | Self::Outcome(_) => UserRole::Writer,
             Self::Call { .. } | Self::Commit { .. } => UserRole::Writer,
@@ -259,6 +263,8 @@ wire_cases!(FromGuest, "unknown message from a guest", {
         => [Self::Ask(token, Request::Service(request))],
     11 (wish) => [Self::Wish(wish)],
     60 () => [Self::WantsLease],
+    61 (token, limit_ms) => [Self::Ask(token, Request::Current { limit_ms })],
+    62 (count) => [Self::StaleReads(count)],
     13 (token, index, limit_ms) => [Self::Ask(token, Request::Reach { index, limit_ms })],
     14 (id) => [Self::Identify(id)],
     15 () => [Self::Goodbye],

@@ -50,6 +50,7 @@ fn from_guest(parts: Parts) -> Vec<FromGuest> {
         Request::Reserve,
         Request::Submit { submission: bytes, limit_ms: maybe, everywhere: flag },
         Request::Fresh { limit_ms: index.0 },
+        Request::Current { limit_ms: index.0 },
         Request::Outcome(id),
         Request::Service(Arc::clone(&request)),
         Request::Call { id: maybe.map(|_| id), limit_ms: maybe, request },

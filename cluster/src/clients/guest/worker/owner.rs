@@ -18,7 +18,7 @@ use super::super::request_queue::RequestQueue;
 use super::owner_connection::{Met, OwnerConnection};
 use crate::admin::AdminAnswer;
 use crate::error::ClusterError;
-use crate::fresh::Freshness;
+use crate::fresh::{FreshError, Freshness};
 use crate::limits::LIMIT_MAX;
 use crate::recency::Source;
 use crate::slot::{FreshSlot, Slot};
@@ -141,6 +141,18 @@ impl Source for OwnerLink {
             Freshness::AtLeast(index) => self.request_queue.reach(index, limit),
             _ => self.request_queue.fresh(freshness, limit),
         }
+    }
+
+    fn ask_for_verdict(&self, limit: Option<Duration>) -> Arc<FreshSlot> {
+        self.request_queue.ask_for_verdict(limit)
+    }
+
+    fn absence(&self) -> Option<FreshError> {
+        self.request_queue.absence()
+    }
+
+    fn count_stale_read(&self) {
+        self.request_queue.count_stale_read();
     }
 
     fn is_standalone(&self) -> bool {

@@ -113,6 +113,8 @@ pub(super) struct OwnerConnection {
     /// The worker's thread woke while it could not read, perhaps for the connection's end.
     has_skipped_read: bool,
     awaits_pong: bool,
+    /// See [`RequestQueue::note_silence`].
+    pinged_at: Option<Instant>,
 }
 
 impl Direct {
@@ -156,6 +158,7 @@ impl OwnerConnection {
             direct: Some(Box::new(Direct { socket: None, spin: Spin::default() })),
             has_skipped_read: false,
             awaits_pong: false,
+            pinged_at: None,
         }
     }
 
@@ -203,6 +206,8 @@ impl OwnerConnection {
         let freshness = self.freshness.unwrap_or(Freshness::of_number(offer.freshness));
         self.recency.govern(self.attachment.database(), freshness);
         self.lease_due_at = asked_at;
+        self.pinged_at = None;
+        self.request_queue.set_cut_off(false);
         self.line = Some(line);
         self.due_at = asked_at;
         self.request_queue.announce(|state| {
@@ -316,6 +321,8 @@ impl OwnerConnection {
             self.lose(why, line, true);
             return true;
         }
+        self.pinged_at.take_if(|_| reads > 0);
+        self.request_queue.note_silence(self.pinged_at);
         if reads > 0 {
             self.in_flight
                 .await_changes_until(Instant::now() + self.request_queue.timeout.max(PATIENCE));
@@ -345,10 +352,14 @@ impl OwnerConnection {
         let now = Instant::now();
         if now >= self.due_at {
             self.due_at = now + PING;
+            self.pinged_at.get_or_insert(now);
             self.attachment.tidy();
             if line.unsent_bytes() <= 1 << 10 {
                 line.send(FromGuest::Ping(millis(now - self.start)).encode())?;
                 self.awaits_pong = true;
+                if let Some(stale) = self.request_queue.take_stale_reads() {
+                    line.send(stale.encode())?;
+                }
             }
         }
         if now >= self.lease_due_at && self.attachment.database().take_wish_for_lease() {
@@ -432,6 +443,7 @@ impl OwnerConnection {
             state.has_owner = false;
             state.trouble = Some(format!("the worker lost its owner: {why}"));
         });
+        self.request_queue.set_cut_off(true);
         self.pieces.clear();
         self.due_at = Instant::now() + PAUSE;
         self.in_flight.lost(line.written_bytes(), is_read_out);
