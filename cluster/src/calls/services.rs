@@ -41,6 +41,8 @@ pub struct Client {
     /// The serial number of its certificate, for the audit log.
     pub serial: Option<String>,
     pub(crate) caller: Caller,
+    /// It can move to another node, unlike a worker or the node's own process.
+    pub(crate) is_guest: bool,
     /// A service has logged a refusal for this connection.
     pub(crate) was_denied: Arc<AtomicBool>,
 }
@@ -87,6 +89,7 @@ impl Client {
             classes: caller.classes.clone(),
             serial: caller.serial.clone(),
             caller: caller.clone(),
+            is_guest: true,
             was_denied: Arc::default(),
         }
     }
@@ -95,7 +98,7 @@ impl Client {
     pub(crate) fn process(id: ClientId, process: u32) -> Self {
         let name = format!("process {process}");
         let caller = Caller::new("a worker", &name, UserRole::Operator);
-        Self { name, ..Self::guest(id, &caller) }
+        Self { name, is_guest: false, ..Self::guest(id, &caller) }
     }
 }
 

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_consensus::{NodeId, Term};
+use quorate_consensus::{NodeId, Term, Ticks};
 
 use super::Runtime;
 use super::command::Command;
@@ -11,7 +11,7 @@ use super::shared::Shared;
 use crate::calls::{ServiceRequest, lock_request, random_client_id, send_lock_answer};
 use crate::client_id::ClientId;
 use crate::epoch::Epoch;
-use crate::leader_locks::{Answer, Asker, Letter, Request, Table};
+use crate::leader_locks::{Answer, Asker, Letter, Request, SILENCE_MS, Table};
 use crate::wire::READS_LOCKS;
 
 /// The most requests of this node that wait at the leader.
@@ -25,6 +25,8 @@ pub(super) struct LeaderLocks {
     table: Option<Table<Reply>>,
     relayed: BTreeMap<u64, ServiceRequest>,
     newest_relayed: u64,
+    /// The clients on this machine that may have a lock or a place, with their last requests.
+    local: BTreeMap<ClientId, Ticks>,
 }
 
 /// The leader that has the table. Each term has a new one.
@@ -54,8 +56,12 @@ impl Shared {
 }
 
 impl Runtime {
-    /// After a change of the leader, makes the waiting clients ask again at once.
+    /// After a change of the leader, makes the waiting clients ask again at once. A node that is
+    /// ending gives up its own clients' locks.
     pub(super) fn follow_lock_host(&mut self) {
+        if !self.ends.is_empty() || self.finished.is_some() {
+            self.end_local_locks();
+        }
         let host = self.replica.core().and_then(|core| {
             Some(Host { node: core.leader()?.node, epoch: self.stamp.1, term: core.term() })
         });
@@ -81,6 +87,12 @@ impl Runtime {
         let request = lock_request(&asked).filter(|_| !self.locks.has_older_node);
         let Some(request) = request else { return send_lock_answer(&Answer::Unserved, asked) };
         let client = asked.client();
+        if !client.is_guest && matches!(request, Request::Step(_)) {
+            if !self.ends.is_empty() {
+                return send_lock_answer(&Answer::NoLeader, asked);
+            }
+            self.note_local_client(client.id);
+        }
         let asker = Asker { id: client.id, name: format!("{} on node {}", client.name, self.own) };
         let Some(leader) = self.lock_host().filter(|leader| *leader != self.own) else {
             return self.ask_table(asker, request, Reply::Here(asked));
@@ -103,6 +115,21 @@ impl Runtime {
             // If the letter is lost, the client's silence ends its locks.
             Some(leader) => drop(self.transport().send_letter(leader, &Letter::Ended(client))),
             None => self.hear_letter(self.own, Letter::Ended(client)),
+        }
+    }
+
+    /// This node is about to end. Its workers could not release their locks any more, and all other
+    /// writers would wait out their silence. A guest keeps its locks, and goes on at another node.
+    fn end_local_locks(&mut self) {
+        for client in std::mem::take(&mut self.locks.local).into_keys() {
+            self.end_locks(client);
+        }
+    }
+
+    fn note_local_client(&mut self, client: ClientId) {
+        let now = self.now();
+        if self.locks.local.insert(client, now).is_none() {
+            self.locks.local.retain(|_, asked_at| now < *asked_at + SILENCE_MS);
         }
     }
 

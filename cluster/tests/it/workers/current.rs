@@ -203,6 +203,10 @@ fn a_guests_reads_get_its_node_a_lease_and_then_ask_no_leader() {
 
 #[test]
 fn a_node_that_ends_gives_up_its_workers_locks_but_not_its_guests() {
+    side_by_side([true, false], locks_at_the_end);
+}
+
+fn locks_at_the_end(detaches: bool) {
     let mut site = Site::start(Freshness::Local);
     let guest = GuestOptions::default().with_addresses([""; 0]);
     let clients = [attach(&site.name), Database::visit(&site.address, guest).unwrap()];
@@ -214,7 +218,9 @@ fn a_node_that_ends_gives_up_its_workers_locks_but_not_its_guests() {
         });
         lock
     });
-    site.nodes[2].db.connect().unwrap().detach().unwrap();
+    if detaches {
+        site.nodes[2].db.connect().unwrap().detach().unwrap();
+    }
     site.nodes.truncate(2);
     // Without a waiter, silence would never end a lock.
     eventually("only the guest holds one", || {
