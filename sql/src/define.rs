@@ -50,7 +50,7 @@ impl Session {
     pub(crate) fn define(&mut self, sql: &str, values: &[SqlValue<'_>]) -> Result<(), Error> {
         let tokens = shape::statement(sql)?;
         // IF EXISTS, and the rows of CREATE TABLE AS, must go by the commits of other nodes too.
-        if self.finds_newer_schema() {
+        if self.confirms_newer_schema()? {
             self.refresh()?;
         }
         let mut told = Vec::new();

@@ -83,11 +83,35 @@ impl Session {
     /// try. A current session calls no name unknown before its data is confirmed.
     #[cold]
     pub(crate) fn confirms_newer_schema(&self) -> Result<bool, Error> {
-        if !self.may_lag || self.may_miss_commits() || self.context.open.borrow().is_some() {
+        if !self.confirms_names() {
             return Ok(self.finds_newer_schema());
         }
-        self.confirm_transaction().map_or(Ok(()), |confirmation| self.wait(confirmation))?;
+        if !self.leaves_wait_to_driver {
+            self.confirm_transaction().map_or(Ok(()), |confirmation| self.wait(confirmation))?;
+        }
         Ok(!self.has_current_tables())
+    }
+
+    /// Compiles as [`Session::describe`], for a driver that does its own waiting. After false it
+    /// must wait for [`Session::confirm_transaction`], and call this again with `is_confirmed`.
+    #[doc(hidden)]
+    pub fn describe_without_waiting(
+        &mut self,
+        sql: &str,
+        is_confirmed: bool,
+    ) -> Result<bool, Error> {
+        self.leaves_wait_to_driver = true;
+        let described = self.describe(sql).map(|_| true);
+        self.leaves_wait_to_driver = false;
+        let may_be_stale = !is_confirmed && self.confirms_names();
+        match described {
+            Err(error) if may_be_stale && error.kind() == ErrorKind::Statement => Ok(false),
+            described => described,
+        }
+    }
+
+    fn confirms_names(&self) -> bool {
+        self.may_lag && !self.may_miss_commits() && self.context.open.borrow().is_none()
     }
 
     pub(crate) fn freshness_in_effect(&self) -> Freshness {

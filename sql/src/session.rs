@@ -53,6 +53,8 @@ pub struct Session {
     /// It has made a temporary table or view at some time.
     pub(crate) has_temporary: bool,
     pub(crate) has_warned: bool,
+    /// Set during [`Session::describe_without_waiting`].
+    pub(crate) leaves_wait_to_driver: bool,
     /// SQLite's `BEGIN` and `COMMIT`, once they were used.
     pub(crate) brackets: [Option<sqlite::Statement>; 2],
     pub(crate) commit_check: Option<crate::interrupt::Check>,
@@ -105,6 +107,7 @@ impl Session {
             last_commit: None,
             has_temporary: false,
             has_warned: false,
+            leaves_wait_to_driver: false,
             brackets: [None, None],
             commit_check: None,
             warning_handler: Box::new(|warning| tracing::warn!("{warning}")),

@@ -36,6 +36,7 @@ from quorate.testing import LocalCluster
 
 SCHEMA = "declare database green; class Note { string text; list; };"
 ENDLESS = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT max(i) FROM n"
+SECRET = "the secret of this one test"
 may_answer: list[bool] = []
 
 
@@ -71,6 +72,15 @@ def times_out(wait: Callable[[], object]) -> None:
 def write(db: quorate.Database, times: int = 1) -> None:
     for _ in range(times):
         db.run(lambda tx: tx.Note.insert(text="a"))
+
+
+def unknown_name(db: quorate.Database) -> None:
+    """The guest has lost its node, so the statement waits until it can call the name unknown."""
+    address = db.status()["members"][0]["addr"]
+    with quorate.visit(address, secret=SECRET, freshness="current", timeout=2 * LIMIT) as guest:
+        guest.sql("SELECT * FROM Note")
+        db.close()
+        times_out(lambda: guest.sql("SELECT * FROM missing"))
 
 
 def records(db: quorate.Database) -> None:
@@ -140,4 +150,6 @@ with LocalCluster(2, SCHEMA, coordination=True, procedures=[answer]) as cluster:
         watches(client)
         registry(port)
     until(lambda: "LOST" in states and logged)
+with LocalCluster(1, SCHEMA, secret=SECRET) as cluster:
+    unknown_name(cluster[0])
 print("done")

@@ -212,8 +212,14 @@ impl Watched {
     /// Makes a statement the session's current one.
     #[inline]
     pub(super) fn compile(&mut self, py: Python<'_>, statement: &str) -> PyResult<Arc<Shape>> {
-        if !self.session.select(statement) {
-            self.detached(py, statement, None, |it| it.session.describe(statement).map(drop))?;
+        let describe = |watched: &mut Watched, is_confirmed| {
+            watched.detached(py, statement, None, |it| {
+                it.session.describe_without_waiting(statement, is_confirmed)
+            })
+        };
+        if !self.session.select(statement) && !describe(self, false)? {
+            freshness::wait(py, self.session.confirm_transaction())?;
+            describe(self, true)?;
         }
         Ok(self.shape(statement))
     }
