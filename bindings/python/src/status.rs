@@ -178,6 +178,7 @@ pub(crate) fn health<'py>(py: Python<'py>, health: &NodeHealth) -> PyResult<Boun
     told.set_item("latency", ends.zip(health.latency.counts).collect::<Vec<_>>())?;
     told.set_item("problems", problems(py, &health.problems())?)?;
     told.set_item("arbiter", health.arbiter.as_ref().map(|it| arbiter(py, it)).transpose()?)?;
+    told.set_item("lease", lease(py, health)?)?;
     told.set_item("encrypted", health.encrypted)?;
     told.set_item("key_fingerprint", &health.key_fingerprint)?;
     told.set_item("disk_free_bytes", health.disk_free_bytes)?;
@@ -201,6 +202,17 @@ fn arbiter<'py>(py: Python<'py>, arbiter: &ArbiterStatus) -> PyResult<Bound<'py,
     told.set_item("alone_since", since)?;
     told.set_item("trouble", &arbiter.trouble)?;
     Ok(told)
+}
+
+fn lease<'py>(py: Python<'py>, health: &NodeHealth) -> PyResult<Option<Bound<'py, PyDict>>> {
+    let Some(lease) = health.lease else { return Ok(None) };
+    let told = PyDict::new(py);
+    told.set_item("held", lease.is_held)?;
+    told.set_item("waits", lease.waits)?;
+    told.set_item("wait_seconds", lease.wait_ms as f64 / 1e3)?;
+    told.set_item("unleased_reads", lease.unleased_reads)?;
+    told.set_item("stale_reads", lease.stale_reads)?;
+    Ok(Some(told))
 }
 
 fn certificate<'py>(py: Python<'py>, expiry: &Expiry) -> PyResult<Bound<'py, PyDict>> {

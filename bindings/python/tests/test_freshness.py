@@ -14,6 +14,7 @@ import quorate
 from kit import LIMIT, free_addresses, in_parallel, until
 from quorate import aio, dbapi, exdb
 from quorate._exdb import runtime
+from quorate.status import Lease
 from quorate.testing import LocalCluster
 
 pytestmark = pytest.mark.usefixtures("share_dir")
@@ -155,9 +156,37 @@ def test_a_current_statement_calls_a_name_unknown_only_with_a_quorum() -> None:
                 run(unknown, freshness="local")
             with pytest.raises(quorate.NotFreshError):
                 run(unknown)
+            with pytest.raises(quorate.NotFreshError):
+                run("DROP TABLE orders")
         local = db.transaction(write=False, freshness="local")
         with local as tx, pytest.raises(quorate.SqlError, match="no such table"):
             tx.sql(unknown)
+
+
+def test_a_backup_warns_unless_a_quorum_confirms_it(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    with LocalCluster(2, SCHEMA) as nodes:
+        nodes[1].backup(tmp_path / "confirmed")
+        nodes.kill(0)
+        until(lambda: not nodes[1].status()["quorum"])
+        nodes[1].backup(tmp_path / "unconfirmed")
+        until(lambda: "this backup may lack acknowledged commits" in caplog.text)
+    assert caplog.text.count("this backup may lack") == 1
+
+
+def test_the_health_shows_a_lease_unless_the_node_is_denied_one() -> None:
+    def lease_after_a_read(db: quorate.Database) -> Lease:
+        db.transaction(write=False, freshness="current").rollback()
+        lease = db.health()["lease"]
+        assert lease is not None
+        return lease
+
+    with LocalCluster(2, SCHEMA) as nodes:
+        until(lambda: lease_after_a_read(nodes[1])["held"])
+    with LocalCluster(2, SCHEMA, read_leases=False) as nodes:
+        reads = [lease_after_a_read(nodes[1])["unleased_reads"] for _ in range(200)]
+        assert reads == list(range(1, 201))
 
 
 @pytest.mark.parametrize("role", ["worker", "guest"])

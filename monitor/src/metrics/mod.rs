@@ -44,6 +44,7 @@ pub(crate) fn exposition(facts: Option<&Facts>, format: Format) -> String {
             consensus(&mut text, facts, cluster);
             peers(&mut text, cluster);
             pair(&mut text, cluster);
+            lease(&mut text, &facts.health);
             let help = "The duration of this node's commits and calls.";
             text.histogram("commit_latency_seconds", help, &facts.health.latency);
             resources::node(&mut text, &facts.health);
@@ -125,6 +126,23 @@ fn commits(text: &mut Text, facts: &Facts) {
     text.gauge("subscribers", "Subscriptions and observers.").value(statistics.subscribers);
     text.counter("subscriber_lags_total", "Times that a subscriber missed changes.");
     text.value(statistics.lags);
+}
+
+fn lease(text: &mut Text, health: &quorate::NodeHealth) {
+    let lease = health.lease.unwrap_or_default();
+    text.gauge("read_lease_held", "Whether all commits wait for this node's read lease.");
+    text.flag(lease.is_held);
+    text.counter("lease_waits_total", "Commits and calls here that waited for lease holders.");
+    text.value(lease.waits);
+    text.counter("lease_wait_seconds_total", "The time that they waited.");
+    text.value(lease.wait_ms as f64 / 1e3);
+    text.counter(
+        "unleased_reads_total",
+        "Current reads that found no lease, and asked the leader.",
+    );
+    text.value(lease.unleased_reads);
+    text.counter("stale_reads_total", "Reads of SQLite files that fell back to the local copy.");
+    text.value(lease.stale_reads);
 }
 
 fn memory(text: &mut Text, facts: &Facts) {

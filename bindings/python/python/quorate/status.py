@@ -61,6 +61,20 @@ class Worker(TypedDict):
     """The log index of its oldest open transaction, whose version the owner keeps."""
 
 
+class Lease(TypedDict):
+    """A node's read lease. The counts include its workers and guests."""
+
+    held: bool
+    """Whether it holds one, so that the commits of all nodes wait for it."""
+    waits: int
+    """How many of its commits and calls have waited for the holders of leases."""
+    wait_seconds: float
+    unleased_reads: int
+    """The current reads that found no lease, and so asked the leader."""
+    stale_reads: int
+    """The reads of SQLite files that fell back to the local copy."""
+
+
 class Health(TypedDict):
     """The state of one node, or of a standalone database, from ``Database.health``."""
 
@@ -93,6 +107,8 @@ class Health(TypedDict):
     """A histogram of the commits in a cluster: each bucket's upper end, and its count."""
     problems: list[Problem]
     arbiter: Arbiter | None
+    lease: Lease | None
+    """None for a standalone database or a guest, and from an earlier release."""
     encrypted: bool | None
     """Whether its data directory is encrypted; None without one, and from an earlier release."""
     key_fingerprint: str | None

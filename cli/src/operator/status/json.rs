@@ -111,8 +111,18 @@ struct ShownHealth<'a> {
     workers: u32,
     worker_list: Vec<ShownWorker>,
     arbiter: Option<ShownArbiter<'a>>,
+    lease: Option<ShownLease>,
     statements: u32,
     statement_list: Vec<ShownStatement<'a>>,
+}
+
+#[derive(Debug, Serialize)]
+struct ShownLease {
+    held: bool,
+    waits: u64,
+    wait_seconds: f64,
+    unleased_reads: u64,
+    stale_reads: u64,
 }
 
 #[derive(Debug, Serialize)]
@@ -258,6 +268,13 @@ fn health(health: &NodeHealth) -> ShownHealth<'_> {
         workers: health.workers,
         worker_list: health.worker_list.iter().map(worker).collect(),
         arbiter: health.arbiter.as_ref().map(arbiter),
+        lease: health.lease.map(|lease| ShownLease {
+            held: lease.is_held,
+            waits: lease.waits,
+            wait_seconds: lease.wait_ms as f64 / 1e3,
+            unleased_reads: lease.unleased_reads,
+            stale_reads: lease.stale_reads,
+        }),
         statements: health.statements,
         statement_list: health.statement_list.iter().map(statement).collect(),
     }

@@ -39,7 +39,8 @@ misplaced_at (the node's own address, if the member list has a different one), u
 nodes that it cannot reach), encrypted (null without a disk, or for an earlier release), \
 key_fingerprint, disk_free_bytes, last_backup_unix_ms, guests (a count), certificates (for each: \
 kind, which is node or ca, ends_unix_s and days_left), workers (a count), worker_list (for each: \
-process and oldest_snapshot), arbiter, statements (a count) and statement_list (for each: client, \
+process and oldest_snapshot), arbiter, lease (held, waits, wait_seconds, unleased_reads and \
+stale_reads), statements (a count) and statement_list (for each: client, \
 sql without its values, waiting, elapsed_seconds and busy_seconds).";
 
 /// Options of `quorate status`.

@@ -18,6 +18,7 @@ pub(super) fn screen(status: &ClusterStatus, width: usize) -> String {
         wrapped(reports(status).filter_map(certificates).collect()),
         table::guests(status, width),
         wrapped(reports(status).filter_map(unlisted_guests).collect()),
+        wrapped(reports(status).filter_map(lease).collect()),
         wrapped(reports(status).flat_map(workers).collect()),
         wrapped(reports(status).flat_map(statements).collect()),
         wrap(&counts(status), width),
@@ -82,6 +83,21 @@ fn arbiter(arbiter: &ArbiterStatus) -> String {
 fn reports(status: &ClusterStatus) -> impl Iterator<Item = (NodeId, &NodeHealth)> {
     let connected = status.members.iter().filter(|member| member.connected);
     connected.filter_map(|member| Some((member.info.node_id, member.health.as_ref()?)))
+}
+
+/// Nothing for a node that leases have never concerned.
+fn lease((node, health): (NodeId, &NodeHealth)) -> Option<String> {
+    let lease = health.lease?;
+    let counted = |count: u64, what: &str| (count > 0).then(|| format!("{what}: {count}"));
+    let waited = format!("commits that waited for holders ({} ms in all)", lease.wait_ms);
+    let parts = [
+        lease.is_held.then(|| "holds a read lease".to_owned()),
+        counted(lease.waits, &waited),
+        counted(lease.unleased_reads, "current reads without a lease"),
+        counted(lease.stale_reads, "possibly STALE reads of SQLite files"),
+    ];
+    let parts: Vec<_> = parts.into_iter().flatten().collect();
+    (!parts.is_empty()).then(|| format!("node {node}: {}", parts.join("; ")))
 }
 
 fn last_backup(status: &ClusterStatus) -> String {
