@@ -83,6 +83,9 @@ pub const READS_QUALIFIED_VOTES: u64 = 1 << 28;
 /// requests, the refusals of that check, and revocations that name an issuer.
 pub const READS_QUORUM_CHECKS: u64 = 1 << 23;
 
+/// Capability: the application checks `recover` against all nodes in reach, and reads forced ones.
+pub const READS_RECOVERY_CHECKS: u64 = 1 << 60;
+
 /// Capability: the application keeps locks in its memory while it leads, and reads letters about
 /// them.
 pub const READS_LOCKS: u64 = 1 << 47;
@@ -137,6 +140,7 @@ pub const READS: u64 = READS_COMPRESSED
     | READS_PAIRS
     | READS_PATCHES
     | READS_QUORUM_CHECKS
+    | READS_RECOVERY_CHECKS
     | READS_ROLES
     | READS_TURNS
     | READS_AUTOIDS

@@ -77,6 +77,10 @@ pub enum ReplicaBug {
     RevokedNodeClaims,
     /// A node that is about to be revoked keeps its vote.
     RevokedNodeKeepsVote,
+    /// `recover` goes ahead although a node in reach has a quorum or more data.
+    RecoveryIgnoresEvidence,
+    /// An old copy of a former winner leads although the arbiter's record is ahead of its log.
+    CopyOfWinnerLeads,
     /// A node that was alone goes on although the other one has recovered the cluster.
     WinnerNeverHeld,
     /// A register is trusted although it shows an older record than before.

@@ -110,6 +110,10 @@ pub enum Planted {
     RevokedNodeKeepsVote,
     /// `recover` does not ask the arbiter.
     RecoveryBypassesArbiter,
+    /// `recover` goes ahead although a node in reach has a quorum or more data.
+    RecoveryIgnoresEvidence,
+    /// An old copy of a former winner leads although the arbiter's record is ahead of its log.
+    CopyOfWinnerLeads,
     /// A node that was alone leads after a restart, before it has heard of newer epochs.
     WinnerNeverHeld,
     /// A record that is older than the one before it is believed.
@@ -120,7 +124,7 @@ pub enum Planted {
 
 impl Planted {
     /// All of them, each with the number of seeds within which it must be found.
-    pub const ALL: [(Planted, u64); 56] = [
+    pub const ALL: [(Planted, u64); 58] = [
         (Planted::EarlyCommitWithoutTerm, 2_000),
         (Planted::EarlyCommitWithoutQuorum, 500),
         (Planted::StaleIncarnation, 500),
@@ -174,6 +178,8 @@ impl Planted {
         (Planted::RevokedNodeClaims, 300),
         (Planted::RevokedNodeKeepsVote, 300),
         (Planted::RecoveryBypassesArbiter, 300),
+        (Planted::RecoveryIgnoresEvidence, 300),
+        (Planted::CopyOfWinnerLeads, 300),
         (Planted::WinnerNeverHeld, 300),
         (Planted::RestoredArbiterTrusted, 300),
         (Planted::LeaseBesideOlderNode, 100),
@@ -194,6 +200,8 @@ impl Planted {
                 | Planted::RestartedHolderCounts
                 | Planted::CutLogClaims
                 | Planted::WinnerNeverHeld
+                | Planted::RecoveryIgnoresEvidence
+                | Planted::CopyOfWinnerLeads
         )
     }
 
@@ -240,6 +248,8 @@ impl Planted {
                 | Planted::RevokedNodeKeepsVote
                 | Planted::CutLogClaims
                 | Planted::RecoveryBypassesArbiter
+                | Planted::RecoveryIgnoresEvidence
+                | Planted::CopyOfWinnerLeads
                 | Planted::WinnerNeverHeld
                 | Planted::RestoredArbiterTrusted
         )

@@ -274,6 +274,8 @@ fn plant(mut settings: ReplicaSettings, bug: Option<Planted>) -> ReplicaSettings
         Some(Planted::HoldersLostInImage) => Some(ReplicaBug::HoldersLostInImage),
         Some(Planted::RecoveryIgnoresLeases) => Some(ReplicaBug::RecoveryIgnoresLeases),
         Some(Planted::RecoveryBypassesArbiter) => Some(ReplicaBug::RecoveryBypassesArbiter),
+        Some(Planted::RecoveryIgnoresEvidence) => Some(ReplicaBug::RecoveryIgnoresEvidence),
+        Some(Planted::CopyOfWinnerLeads) => Some(ReplicaBug::CopyOfWinnerLeads),
         Some(Planted::WinnerNeverHeld) => Some(ReplicaBug::WinnerNeverHeld),
         Some(Planted::RestoredArbiterTrusted) => Some(ReplicaBug::RestoredArbiterTrusted),
         Some(Planted::LeaseBesideOlderNode) => Some(ReplicaBug::LeaseBesideOlderNode),
