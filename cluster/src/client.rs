@@ -23,9 +23,10 @@ use crate::address::Address;
 use crate::admin::{AdminAnswer, AdminError, AdminRequest};
 use crate::credentials::Credentials;
 use crate::error::{ParamsError, RejectReason};
+use crate::position::NodePosition;
 use crate::rights::Revoked;
 use crate::secret::{Calling, Secrets};
-use crate::tls::{TlsError, TlsParams, Who};
+use crate::tls::{Tls, TlsError, TlsParams, Who};
 use crate::transport::{self, Dialled, Line};
 use crate::wire::{
     ADMIN_ANSWER_BYTES_MAX, ADMIN_TEXT_BYTES_MAX, AdminHello, AdminWelcome, FrameError,
@@ -251,6 +252,16 @@ impl AdminClient {
         wanted: u64,
     ) -> Result<Self, AdminClientError> {
         let (tls, secrets) = credentials.load()?;
+        Self::dial_with(addr, timeout, (tls, &secrets), wanted)
+    }
+
+    /// As [`AdminClient::dial`], with credentials that are loaded, such as a node's own.
+    pub(crate) fn dial_with(
+        addr: &str,
+        timeout: Duration,
+        (tls, secrets): (Option<Tls>, &Secrets),
+        wanted: u64,
+    ) -> Result<Self, AdminClientError> {
         let timeout = timeout.max(Duration::from_millis(1));
         let deadline = Instant::now() + timeout;
         let address = Address::given(addr)
@@ -282,7 +293,7 @@ impl AdminClient {
             granted: 0,
             broken: false,
         };
-        client.welcomed(&secrets, other_user, wanted)
+        client.welcomed(secrets, other_user, wanted)
     }
 
     /// Sends the hello, and returns the connection once the node has welcomed it. `other_user` is
@@ -395,6 +406,18 @@ impl AdminClient {
         let answer = self.decoded(decode_admin_answer(&payload))?;
         self.broken = false;
         Ok(answer)
+    }
+
+    /// How far the node's data reaches; `None` if it does not say.
+    #[doc(hidden)]
+    pub fn position(&mut self) -> Option<NodePosition> {
+        let is_known = self.is_granted(crate::wire::READS_RECOVERY_CHECKS);
+        let request = if is_known { AdminRequest::Position } else { AdminRequest::Status };
+        match self.request(&request).ok()? {
+            AdminAnswer::Position(position) => Some(*position),
+            AdminAnswer::Status(status) => Some(NodePosition::from(&*status)),
+            _ => None,
+        }
     }
 
     /// An older node checks no quorum, and revokes a serial number of all issuers.

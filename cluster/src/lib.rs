@@ -45,8 +45,8 @@ pub use quorate_replica::{replica, storage, wire};
 
 use quorate_replica::{
     address, admin, client_id, codec, counters, epoch, error, event, expiry, fresh, health,
-    leader_locks, limits, phase, problem_kind, problems, procedure, reason, rights, shortfall,
-    status, text, wall_clock,
+    leader_locks, limits, phase, position, problem_kind, problems, procedure, reason, rights,
+    shortfall, status, text, wall_clock,
 };
 
 pub use address::NetworkType;
@@ -87,6 +87,8 @@ pub use limits::{NODES_MAX, RANK_TOTAL_MAX};
 pub use mpi;
 pub use params::{Checked, ClusterNodeParams, ClusterParams};
 pub use phase::Phase;
+#[doc(hidden)]
+pub use position::NodePosition;
 pub use problem_kind::ProblemKind;
 pub use problems::Problem;
 pub use procedure::{

@@ -24,7 +24,7 @@ const REPLICA: Layers = &[
     &["procedure"],
     &["error"],
     &["status"],
-    &["tolerance"],
+    &["position", "tolerance"],
     &["admin", "problems"],
     &["capabilities", "codec"],
     // The state machine, the bytes of its messages, and its disk.

@@ -61,8 +61,21 @@ pub(crate) fn transfer_leadership(py: Python<'_>, database: &Database, to: u32) 
 
 /// Forms the cluster again from this node alone, and reports the commits that may be lost.
 #[pyfunction]
-pub(crate) fn recover<'py>(py: Python<'py>, database: &Database) -> PyResult<Bound<'py, PyDict>> {
-    let recovery = ask(py, database, Cluster::recover)?;
+pub(crate) fn recover<'py>(
+    py: Python<'py>,
+    database: &Database,
+    force: bool,
+) -> PyResult<Bound<'py, PyDict>> {
+    let (cluster, request) = (cluster_of(py, database)?, forced(AdminRequest::Recover, force));
+    let recovery = match patiently(py, move || cluster.request(request))? {
+        AdminAnswer::Recovered(recovery) => recovery,
+        AdminAnswer::Refused(AdminError::Invalid { what }) => {
+            let text = format!("nothing was changed: {what}. To recover anyway, pass force=True");
+            return Err(error(py, "UsageError", text));
+        }
+        AdminAnswer::Refused(refusal) => return Err(refusal.raise(py)),
+        other => return Err(error(py, "ClusterError", format!("unexpected reply {other:?}"))),
+    };
     let told = PyDict::new(py);
     told.set_item("index", recovery.index.0)?;
     told.set_item("survivor_index", recovery.survivor_index.0)?;
@@ -70,8 +83,12 @@ pub(crate) fn recover<'py>(py: Python<'py>, database: &Database) -> PyResult<Bou
     Ok(told)
 }
 
+fn forced(request: AdminRequest, force: bool) -> AdminRequest {
+    if force { AdminRequest::Forced(Box::new(request)) } else { request }
+}
+
 fn change(py: Python<'_>, database: &Database, request: AdminRequest, force: bool) -> PyResult<()> {
-    let request = if force { AdminRequest::Forced(Box::new(request)) } else { request };
+    let request = forced(request, force);
     ask(py, database, move |cluster| match cluster.request(request) {
         AdminAnswer::Refused(error) => Err(error),
         _ => Ok(()),

@@ -197,6 +197,19 @@ def test_pending_commits_are_awaited_later() -> None:
         assert handle.wait()
 
 
+def test_a_refused_recovery_can_be_forced() -> None:
+    [nobody] = free_addresses(1)
+    with LocalCluster(2, SCHEMA, arbiter=nobody) as cluster:
+        cluster.kill(1)
+        when(cluster[0].status, lambda status: not status["quorum"])
+        with pytest.raises(quorate.UsageError, match=r"arbiter is unavailable.*force=True"):
+            cluster[0].recover()
+        cluster[0].recover(force=True)
+        when(cluster[0].status, lambda status: status["ready"])
+        with cluster[0].transaction() as tx:
+            tx.Item.insert(name="new")
+
+
 def test_a_survivor_goes_on_alone_if_it_is_told_to() -> None:
     with LocalCluster(3, SCHEMA, commit_limit_ms=500) as cluster:
         with cluster[0].transaction() as tx:

@@ -4,10 +4,10 @@ use std::io::{self, BufRead as _};
 use std::thread;
 
 use clap::builder::BoolishValueParser;
-use quorate::{AdminAnswer, AdminRequest, ClusterStatus, Recovery};
+use quorate::{AdminAnswer, AdminError, AdminRequest, ClusterStatus, NodePosition, Recovery};
 use serde::Serialize;
 
-use super::{Failure, Reach, ask_change, ask_status, choice, dial, to_json};
+use super::{Failure, Reach, ask_leader, ask_status, choice, dial, forced, to_json};
 use crate::{SUCCESS, output};
 
 /// The word that the user must type, too long to be typed by accident.
@@ -30,6 +30,10 @@ pub(crate) struct RecoverOptions {
     /// Do not ask for confirmation
     #[arg(long, env = "QUORATE_YES", value_parser = BoolishValueParser::new())]
     pub(crate) yes: bool,
+
+    /// Recover even if another node has a quorum or more data, or the arbiter does not respond
+    #[arg(long)]
+    pub(crate) force: bool,
 
     #[command(flatten)]
     pub(crate) reach: Reach,
@@ -64,45 +68,52 @@ fn run(options: &RecoverOptions) -> Result<String, Failure> {
         return Err(Failure { error: error.to_owned(), may_still_happen: false });
     }
     let status = ask_status(&mut dial(&options.from, &options.reach)?)?;
-    refuse_if_removed(&status, &options.reach)?;
+    check_others(options, &status)?;
     if status.arbiter().is_some_and(|arbiter| arbiter.trouble.is_some()) {
         output::note(WITHOUT_ARBITER);
     }
     if !options.yes {
         output::note(&warning(&status, &options.from));
         confirm()?;
+        check_others(options, &status)?; // a node may have returned meanwhile
     }
     // The node closes a connection that has been idle for long.
     let mut client = dial(&options.from, &options.reach)?;
-    let recovery = match ask_change(&mut client, &AdminRequest::Recover, &options.reach)? {
+    let request = forced(AdminRequest::Recover, options.force);
+    let recovery = match ask_leader(&mut client, &request, &options.reach)? {
+        AdminAnswer::Refused(AdminError::Invalid { what }) if !options.force => {
+            return Err(refusal(&what));
+        }
+        AdminAnswer::Refused(error) => return Err(Failure::refused(&error)),
         AdminAnswer::Recovered(recovery) => recovery,
         other => return Err(Failure::unexpected(&other)),
     };
     Ok(if options.reach.json { to_json(&Done::from(recovery)) } else { told(&recovery) })
 }
 
-/// A node that was removed while it was away may never learn of it, and sees its cluster as lost.
-/// So the nodes that it misses are asked, all at once.
-fn refuse_if_removed(own: &ClusterStatus, reach: &Reach) -> Result<(), Failure> {
-    let reach = &Reach { timeout: reach.timeout.min(ASK_SECONDS), ..reach.clone() };
-    let has_removed = |other: &ClusterStatus| {
-        let is_listed = other.members.iter().any(|member| member.info.node_id == own.node_id);
-        other.cluster_id == own.cluster_id && other.quorum && !is_listed
-    };
-    let witness = thread::scope(|scope| {
-        let missed = own.members.iter().filter(|member| !member.connected);
-        let ask = |addr| move || ask_status(&mut dial(addr, reach).ok()?).ok();
-        let asked: Vec<_> = missed.map(|member| scope.spawn(ask(&member.info.addr))).collect();
-        asked.into_iter().filter_map(|asked| asked.join().ok()?).find(has_removed)
+/// The survivor checks the nodes that it reaches, but this machine may reach others.
+fn check_others(options: &RecoverOptions, status: &ClusterStatus) -> Result<(), Failure> {
+    // With a quorum the survivor refuses for that reason.
+    if options.force || status.quorum {
+        return Ok(());
+    }
+    let reach = &Reach { timeout: options.reach.timeout.min(ASK_SECONDS), ..options.reach.clone() };
+    let ask = |addr: &str| dial(addr, reach).ok()?.position();
+    let others: Vec<NodePosition> = thread::scope(|scope| {
+        let others = status.members.iter().filter(|it| it.info.node_id != status.node_id);
+        let asked: Vec<_> = others.map(|it| scope.spawn(move || ask(&it.info.addr))).collect();
+        asked.into_iter().filter_map(|asked| asked.join().ok()?).collect()
     });
-    let Some(witness) = witness else { return Ok(()) };
-    let error = format!(
-        "nothing was changed: node {} was removed from its cluster, and node {} still has a \
-         quorum, so recovery would create a second cluster. Stop this node. To reuse its machine, \
-         run `quorate member add`",
-        own.node_id, witness.node_id
-    );
-    Err(Failure { error, may_still_happen: false })
+    let own = ask(&options.from).unwrap_or_else(|| NodePosition::from(status));
+    match own.objection(&others).filter(|_| own.cluster_id != 0 && !own.has_quorum) {
+        Some(objection) => Err(refusal(&objection.message().to_string())),
+        None => Ok(()),
+    }
+}
+
+fn refusal(why: &str) -> Failure {
+    let error = format!("nothing was changed: {why}. To recover anyway, pass --force");
+    Failure { error, may_still_happen: false }
 }
 
 fn warning(status: &ClusterStatus, from: &str) -> String {

@@ -10,7 +10,7 @@ use std::thread;
 use quorate::{ClusterParams, Database, OpenError, Options, Value as Data};
 use quorate_kit::cluster::{Cluster, Node, params};
 use quorate_kit::command::{ended, finish};
-use quorate_kit::{eventually, free_addresses, side_by_side};
+use quorate_kit::{Relay, eventually, free_addresses, side_by_side};
 use serde_json::Value;
 
 use crate::support::{assert_described, quorate, run};
@@ -363,4 +363,26 @@ fn a_node_that_was_removed_while_it_was_away_is_not_recovered_into_a_second_clus
         assert!(said.contains("`quorate status` there whether this node was removed"), "{said}");
         assert!(code == Some(1) && stderr.contains("node 0 was removed"), "{stderr}");
     });
+}
+
+/// The others dial node 0 through a relay. Without that it has no link, but can still ask them.
+#[test]
+fn recover_is_refused_beside_a_node_with_a_quorum_unless_it_is_forced() {
+    let addresses = free_addresses(3);
+    let relay = Relay::to(&addresses[0]);
+    let mut through_relay = addresses.clone();
+    through_relay[0] = relay.addr();
+    let list = |id| if id == 0 { &addresses } else { &through_relay };
+    let nodes = side_by_side(0..3, |id| open(params(list(id), &[1; 3], id)).expect("it opens"));
+    relay.cut();
+    let has_quorum = |id: usize| nodes[id].db.cluster_status().is_some_and(|it| it.quorum);
+    eventually("node 0 is cut off", || !has_quorum(0) && has_quorum(1));
+    let refused = nodes[0].db.cluster().expect("a node").recover().expect_err("it asks too");
+    assert!(refused.to_string().contains("is running and has a quorum"), "{refused}");
+    let recover = ["recover", "--from", &addresses[0], "--yes"];
+    let (code, _, errors) = run(&recover);
+    assert!(code == Some(1) && errors.contains("has a quorum"), "{errors}");
+    assert!(errors.contains("commits after log index") && errors.contains("--force"), "{errors}");
+    let (code, told, _) = run(&[&recover[..], &["--force"]].concat());
+    assert!(code == Some(0) && told.contains("It was forced, although node"), "{told}");
 }

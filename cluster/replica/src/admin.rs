@@ -8,6 +8,7 @@ use quorate_engine::Index;
 use thiserror::Error;
 
 use crate::epoch::Epoch;
+use crate::position::NodePosition;
 use crate::rights::{Denied, Revoked, UserRole};
 use crate::shortfall::Shortfall;
 use crate::status::ClusterStatus;
@@ -58,7 +59,8 @@ pub enum AdminRequest {
         to: NodeId,
     },
     /// Form the cluster again from this node, because a majority of rank is lost for good: in a new
-    /// epoch, with this node's state and the nodes it is connected to.
+    /// epoch, with this node's state and the nodes it is connected to. Unless it is
+    /// [`Forced`](Self::Forced), it is refused if a node in reach has a quorum or more data.
     Recover,
     /// Refuse these certificates on all nodes from now on, and close their connections.
     Revoke(Revoked),
@@ -68,14 +70,18 @@ pub enum AdminRequest {
     ResetClock,
     /// The same request without the check of the quorum that it leaves. A removal or a rank is
     /// logged, and takes effect when enough nodes are back. A revocation takes effect immediately.
+    /// A recovery ignores the other nodes, and does not need its arbiter.
     Forced(Box<AdminRequest>),
+    /// Report how far this node's data reaches, before `recover` on another node.
+    #[doc(hidden)]
+    Position,
 }
 
 impl AdminRequest {
     /// The least role that may make this request.
     pub fn needs(&self) -> UserRole {
         match self {
-            Self::Status => UserRole::Monitor,
+            Self::Status | Self::Position => UserRole::Monitor,
             Self::Forced(request) => request.needs(),
             Self::AddNode { .. }
             | Self::RemoveNode { .. }
@@ -126,6 +132,9 @@ pub enum AdminAnswer {
         /// The nodes that have not confirmed it. Each enforces it once it has caught up.
         missing: Vec<NodeId>,
     },
+    /// The answer to [`AdminRequest::Position`].
+    #[doc(hidden)]
+    Position(Box<NodePosition>),
 }
 
 impl AdminAnswer {

@@ -32,6 +32,8 @@ mod logging;
 pub mod phase;
 #[cfg(feature = "planted-bugs")]
 mod planted;
+#[doc(hidden)]
+pub mod position;
 pub mod problem_kind;
 pub mod problems;
 pub mod procedure;

@@ -166,10 +166,10 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// [`AdminError::StillQuorum`] if the cluster can continue as it is. [`AdminError::Invalid`] if
-    /// this node may have lost a part of its log, and a connected node has a newer one. With an
-    /// arbiter it takes three seconds, and is `Invalid` if the other node works or the arbiter does
-    /// not answer.
+    /// [`AdminError::StillQuorum`] if the cluster can continue as it is. This node first asks the
+    /// others, for up to two seconds, and its arbiter, for three more. [`AdminError::Invalid`] says
+    /// what would be lost if one of them has a quorum or more data, or if the arbiter does not
+    /// answer. To recover anyway, [`request`](Self::request) it as [`AdminRequest::Forced`].
     pub fn recover(&self) -> Result<Recovery, AdminError> {
         match self.request(AdminRequest::Recover) {
             AdminAnswer::Recovered(recovery) => Ok(recovery),

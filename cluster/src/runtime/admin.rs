@@ -18,6 +18,7 @@ use crate::address::Address;
 use crate::admin::{AdminAnswer, AdminError, AdminRequest};
 use crate::error::ReloadError;
 use crate::params::Checked;
+use crate::position::NodePosition;
 use crate::replica::Input;
 use crate::rights::{AUDIT, Caller, UserRole};
 use crate::slot::Slot;
@@ -64,12 +65,13 @@ impl Runtime {
     /// Answers, or asks the replica.
     pub(super) fn admin(&mut self, now: Ticks, request: AdminRequest, reply: AdminReply) {
         let Some(caller) = self.caller_of(&reply) else { return };
-        // Only a request that is checked against the quorum differs when it is forced.
+        // Only a request that is checked against other nodes differs when it is forced.
         let request = match request.unforced() {
             (
                 AdminRequest::RemoveNode { .. }
                 | AdminRequest::SetRank { .. }
-                | AdminRequest::Revoke(_),
+                | AdminRequest::Revoke(_)
+                | AdminRequest::Recover,
                 _,
             ) => request,
             (other, _) => other.clone(),
@@ -81,6 +83,10 @@ impl Runtime {
         }
         if request == AdminRequest::Status {
             let answer = AdminAnswer::Status(Box::new(self.status()));
+            return self.admin_reply(&reply, answer);
+        }
+        if request == AdminRequest::Position {
+            let answer = AdminAnswer::Position(Box::new(self.replica.position()));
             return self.admin_reply(&reply, answer);
         }
         if let Err(error) = self.check_addr(&request) {
@@ -103,16 +109,33 @@ impl Runtime {
                 self.begin_revocation(token, &caller, revoked, false, false)
             }
             (AdminRequest::ResetClock, _) => self.begin_clock_reset(token),
-            _ => {
-                let (id, low_water) = self.shared.next_id();
-                let random = self.next_random();
-                let input = Input::Admin { token, request, id, low_water, random };
-                return self.replica.step(now, input, &mut self.outputs);
-            }
+            (AdminRequest::Recover, _) => self.begin_recovery(token, request.clone()),
+            _ => return self.pass_on(now, token, request),
         };
         if let Err(error) = begun {
             self.admin_answered(token, AdminAnswer::Refused(error));
         }
+    }
+
+    /// Continues a `recover` with the other nodes' positions, unless its time is over.
+    pub(super) fn recover(
+        &mut self,
+        now: Ticks,
+        token: u64,
+        request: AdminRequest,
+        positions: Vec<NodePosition>,
+    ) {
+        if self.admin_requests.waiting.contains_key(&token) {
+            self.replica.note_positions(positions);
+            self.pass_on(now, token, request);
+        }
+    }
+
+    fn pass_on(&mut self, now: Ticks, token: u64, request: AdminRequest) {
+        let (id, low_water) = self.shared.next_id();
+        let random = self.next_random();
+        let input = Input::Admin { token, request, id, low_water, random };
+        self.replica.step(now, input, &mut self.outputs);
     }
 
     /// Takes the certificates and secrets of other parameters.

@@ -47,6 +47,10 @@ impl Asker {
         }
     }
 
+    pub(super) fn credentials(&self) -> &Checked {
+        &self.checked
+    }
+
     pub(super) fn address(&self) -> Option<&str> {
         self.arbiter.as_ref()?.address()
     }

@@ -12,6 +12,7 @@ use crate::client_id::ClientId;
 use crate::error::{ClusterError, ReloadError};
 use crate::fresh::Freshness;
 use crate::params::Checked;
+use crate::position::NodePosition;
 use crate::procedure::{CallRequest, RanBatch};
 use crate::replica::{ChangeRequest, Prepared, Progress, Submitted, Worked};
 use crate::slot::{CommitSlot, FreshSlot, OutcomeSlot, Slot};
@@ -57,6 +58,8 @@ pub(super) enum Command {
     Standing(Arc<Slot<Standing>>),
     /// An operator's request.
     Admin(AdminRequest, AdminReply),
+    /// The other nodes have answered before the `recover` with this token.
+    Recover(u64, AdminRequest, Vec<NodePosition>),
     /// A thread has carried out the request with this token.
     AdminDone(u64, AdminAnswer),
     /// Asks the leader to take a node's vote; the answer is false if the cluster cannot do that.

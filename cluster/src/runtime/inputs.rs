@@ -178,6 +178,7 @@ impl Runtime {
                 Input::Veto { on: !allowed }
             }
             Command::Admin(request, reply) => return self.admin(now, request, reply),
+            Command::Recover(token, asked, found) => return self.recover(now, token, asked, found),
             Command::AdminDone(token, answer) => return self.admin_answered(token, answer),
             Command::Demote(node, slot) => return slot.fill(self.replica.demote(node)),
             Command::Reload(checked, slot) => return slot.fill(self.reload(&checked)),

@@ -43,6 +43,7 @@ mod pair;
 mod parting;
 mod patches;
 mod preparer;
+mod recovery;
 mod revocations;
 mod schema_change;
 mod settings;

@@ -93,8 +93,9 @@ impl Transport {
         let mut frame = FrameWriter::new();
         welcome.encode(frame.writer());
         if hello.reads & READS_ROLES != 0 {
+            let checks = crate::wire::READS_QUORUM_CHECKS | crate::wire::READS_RECOVERY_CHECKS;
             AdminWelcome::encode_granted(
-                hello.reads & (READS_ROLES | READS_CLOCKS | crate::wire::READS_QUORUM_CHECKS),
+                hello.reads & (READS_ROLES | READS_CLOCKS | checks),
                 frame.writer(),
             );
         }

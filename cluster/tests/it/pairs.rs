@@ -13,7 +13,7 @@ use quorate_cluster::{
 };
 use quorate_engine::released_texts::DISK_IS_FULL;
 
-use crate::support::mini::{Machine, Mini, ranks};
+use crate::support::mini::{Machine, Mini, forced, ranks};
 use crate::support::{
     Cluster, Node, Relay, add, amount, eventually, free_addresses, open, open_all, params, try_add,
 };
@@ -155,7 +155,7 @@ fn after_a_cut_one_node_goes_on_and_the_other_cannot_be_recovered_beside_it() {
     assert!(refused.contains(&format!("node {} continued by itself", winner.id)), "{refused}");
     await_problem(&loser.db, ProblemKind::NoQuorum, "continued by itself");
     let refused = loser.db.cluster().unwrap().recover().unwrap_err().to_string();
-    assert!(refused.contains("the other node is running"), "{refused}");
+    assert!(refused.contains("is running"), "{refused}");
     relay.heal();
     await_cover(nodes.iter());
     assert_eq!((amount(&loser.db, "n"), amount(&winner.db, "lost")), (Some(1), None));
@@ -176,6 +176,18 @@ fn without_its_arbiter_a_pair_commits_and_warns_and_a_survivor_waits_for_it() {
     register.set_down(false);
     eventually("it goes on", || try_add(cluster.db(0), "later", 1).is_ok());
     assert_eq!(amount(cluster.db(0), "n"), Some(1));
+}
+
+#[test]
+fn a_forced_recovery_needs_no_arbiter() {
+    let register = Register::default();
+    let mut cluster = start(register.arbiter());
+    register.set_down(true);
+    cluster.kill(1);
+    await_problem(cluster.db(0), ProblemKind::NoQuorum, "the arbiter is unavailable");
+    let answer = cluster.db(0).cluster().unwrap().request(forced(AdminRequest::Recover));
+    assert!(matches!(answer, AdminAnswer::Recovered(_)), "{answer:?}");
+    eventually("it goes on", || try_add(cluster.db(0), "later", 1).is_ok());
 }
 
 #[test]
@@ -414,7 +426,7 @@ mod slow {
         nodes.remove(0).kill();
         count(&nodes[0].db);
         nodes.remove(0).kill();
-        let refusal = open(options(0, "old", 1_500)).map(drop).unwrap_err().to_string();
+        let refusal = open(options(0, "old", 4_000)).map(drop).unwrap_err().to_string();
         assert!(refusal.contains("has newer commits than this node"), "{refusal}");
 
         // Its peer knows only a later incarnation now, and the arbiter cannot object.

@@ -436,13 +436,17 @@ class Database:
         reachable. After ``ParameterError`` the node keeps its previous arbiter."""
         _native.set_arbiter(self._native, arbiter)
 
-    def recover(self) -> Recovery:
+    def recover(self, *, force: bool = False) -> Recovery:
         """Rebuilds the cluster from this node only. Use it when the majority is permanently lost.
 
         Choose the survivor with the greatest ``index``. Later commits that only the other nodes had
         are lost; ``may_be_lost`` in the result describes them as far as they are known.
+
+        Raises ``UsageError``, which says what would be lost, if another node that this one can
+        reach has a quorum or more data, or if the arbiter does not respond. ``force`` recovers
+        anyway.
         """
-        return _native.recover(self._native)
+        return _native.recover(self._native, force)
 
     def reload(self) -> list[str]:
         """For a database from ``open_node``: reloads the certificates, secrets and ``arbiter`` from

@@ -295,9 +295,9 @@ class Database:
         """As ``quorate.Database.set_arbiter``. A tie-breaker's methods are not ``async``."""
         await here().call(_patient, self.blocking.set_arbiter, arbiter)
 
-    async def recover(self) -> Recovery:
+    async def recover(self, *, force: bool = False) -> Recovery:
         """As ``quorate.Database.recover``."""
-        return await here().call(_patient, self.blocking.recover)
+        return await here().call(_patient, lambda: self.blocking.recover(force=force))
 
     async def stop(self) -> None:
         """Stops the whole cluster once every live node has called this."""

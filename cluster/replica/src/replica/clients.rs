@@ -58,9 +58,9 @@ impl Replica {
     /// `id` holds the request's sequence and this node's low-water mark.
     pub(super) fn admin(&mut self, token: u64, id: (u64, u64), request: AdminRequest, random: u64) {
         let error = match &mut self.stage {
-            Stage::Member(_) if request == AdminRequest::Recover => {
+            Stage::Member(_) if *request.unforced().0 == AdminRequest::Recover => {
                 self.node.settled(id.0, None);
-                return self.begin_recovery(token, random);
+                return self.begin_recovery(token, random, request.unforced().1);
             }
             Stage::Member(member) => return member.operator(&mut self.node, token, id, request),
             Stage::Blank(_) | Stage::Joining(_) => AdminError::NotMember,

@@ -12,7 +12,7 @@
 use std::cmp::Ordering;
 
 use quorate_consensus::{
-    Body, Config, EntryIndex, Identity, Incarnation, Member as ConfigMember, NodeId, Term,
+    Config, EntryIndex, Identity, Incarnation, Member as ConfigMember, NodeId, Term,
 };
 use quorate_engine::{CommitError, Index};
 
@@ -22,13 +22,13 @@ use super::member::{Beginning, Member};
 use super::message::Genesis;
 use super::node::Ending;
 use super::pending::Pending;
-use super::rollback::loss;
-use super::{Replica, Stage};
+use super::{Replica, Stage, evidence};
 use crate::admin::{AdminError, Recovery};
 use crate::epoch::Epoch;
 use crate::error::ClusterError;
 use crate::event::ClusterEvent;
 use crate::fresh::FreshError;
+use crate::logging::warn;
 use crate::reason::QuorumReason;
 
 /// The gap between the survivor's newest log index and the first of a new epoch: more than the lost
@@ -47,12 +47,7 @@ impl Replica {
             return false;
         }
         let Stage::Member(member) = &self.stage else { return self.applied() > Index(0) };
-        let ends =
-            member.core().entries_from(member.core().first()).map(|entry| match entry.body {
-                Body::Window { first_index, count, .. } => first_index + u64::from(count) - 1,
-                _ => 0,
-            });
-        let newest = ends.fold(self.applied().0, u64::max);
+        let newest = evidence::newest_index(member.core()).max(self.applied()).0;
         let behind = (epoch.bits as u32).wrapping_sub(newest as u32);
         epoch.counter != self.node.epoch.counter + 1 || behind > BEHIND_MAX
     }
@@ -109,35 +104,21 @@ impl Replica {
     }
 
     /// Whether `recover` may run on this node now.
-    pub(super) fn check_recovery(&self) -> Result<(), AdminError> {
+    pub(super) fn check_recovery(&self, is_forced: bool) -> Result<(), AdminError> {
         let Stage::Member(member) = &self.stage else { return Err(AdminError::NotMember) };
-        if self.node.ending != Ending::No {
+        let node = &self.node;
+        if node.ending != Ending::No {
             return Err(AdminError::Stopped);
         }
-        // A suspect cannot use its quorum, even if its own rank alone is one.
-        if member.has_quorum(&self.node) && !self.node.rollback.is_suspect() {
-            let lacks = member.lack_by_newer_ranks(&self.node).is_some();
-            let Some((peer, _)) = member.newer_ranks(&self.node).filter(|_| lacks) else {
-                return Err(AdminError::StillQuorum);
-            };
-            let what = format!(
-                "node {peer} is connected and has a newer log. Use `recover` on that node instead"
-            );
-            return Err(AdminError::Invalid { what });
+        // Neither a suspect nor a node with outdated ranks can use its quorum.
+        let is_usable = !node.rollback.is_suspect() && member.lack_by_newer_ranks(node).is_none();
+        if member.has_quorum(node) && is_usable {
+            return Err(AdminError::StillQuorum);
         }
-        // The log index of a status does not show this: it ends at the newest known commit.
-        if let Some(peer) = loss::peer_with_more(&self.node, member.core()) {
-            let what = format!(
-                "node {peer} is connected and has a newer log, which may hold acknowledged commits \
-                 that this node lacks. Use `recover` on node {peer} instead"
-            );
-            return Err(AdminError::Invalid { what });
+        match evidence::objection(self).filter(|_| !is_forced) {
+            Some(objection) => Err(AdminError::Invalid { what: objection.message().into() }),
+            None => Ok(()),
         }
-        if self.node.applier.is_lent() {
-            let what = "this node is still applying its log. Retry `recover` in a moment";
-            return Err(AdminError::Invalid { what: what.into() });
-        }
-        Ok(())
     }
 
     /// The epoch that `recover` would begin now.
@@ -149,6 +130,7 @@ impl Replica {
     /// Begins `epoch` with this node alone: its state becomes the cluster's. The caller has
     /// [checked](Self::check_recovery) that.
     pub(super) fn recover(&mut self, epoch: Epoch) -> Result<Recovery, AdminError> {
+        let overruled = evidence::objection(self).map(|objection| objection.message().cause);
         let Stage::Member(member) = &mut self.stage else { return Err(AdminError::NotMember) };
         let known = self.node.applier.applied();
         member.apply_for_recovery(&mut self.node);
@@ -177,11 +159,15 @@ impl Replica {
             member.inherit_answers(answers);
         }
         let doubtful = survivor_index.0 - known.0;
-        let may_be_lost = format!(
+        let mut may_be_lost = format!(
             "transactions after index {known} that other nodes acknowledged and this node did not \
              have. The {doubtful} that it had after that index were not known to be committed, \
              and are committed now"
         );
+        if let Some(cause) = overruled {
+            warn!("`recover` was forced, although {cause}");
+            may_be_lost = format!("{may_be_lost}. It was forced, although {cause}");
+        }
         Ok(Recovery::new(epoch, index, survivor_index, may_be_lost))
     }
 

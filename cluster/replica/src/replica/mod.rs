@@ -24,6 +24,7 @@ mod clients;
 mod clocks;
 mod engine;
 mod epochs;
+mod evidence;
 mod fitness;
 mod founder;
 mod holders;
@@ -69,6 +70,7 @@ use crate::admin::AdminError;
 use crate::epoch::Epoch;
 use crate::error::ClusterError;
 use crate::fresh::FreshError;
+use crate::position::NodePosition;
 use crate::procedure::{BatchContext, Procedures};
 use crate::text::printable;
 use blank::{Blank, Next};
@@ -122,6 +124,8 @@ pub struct Replica {
     rebirths: u32,
     /// The error with which the node ended, if the cluster contradicted its commits.
     contradiction: Option<ClusterError>,
+    /// The other nodes' answers before the newest `recover`.
+    positions: Vec<NodePosition>,
 }
 
 enum Stage {
@@ -162,6 +166,7 @@ impl Replica {
             cluster_id_seed,
             rebirths: 0,
             contradiction: None,
+            positions: Vec::new(),
         }
     }
 

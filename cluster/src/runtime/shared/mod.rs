@@ -362,6 +362,7 @@ slot.fill(Err(ReloadError::NotListening));
                 | Command::Standing(_) // its thread ends
                 | Command::EndLocks(_)
                 | Command::AdminDone(..)
+                | Command::Recover(..)
                 | Command::Verdict { .. }
                 | Command::Arbiter(..)
                 | Command::Ran(_)

@@ -13,7 +13,7 @@ use crate::reason::QuorumReason;
 
 /// The end of the newest log that a connected peer has told of.
 pub(crate) fn newest_end(node: &Node) -> LogEnd {
-    linked_ends(node).chain(reported_ends(node)).map(|(end, _)| end).max().unwrap_or_default()
+    told_ends(node).map(|(end, _)| end).max().unwrap_or_default()
 }
 
 /// Those that no election waits for: peers without state, which cannot vote, and members whose
@@ -35,15 +35,17 @@ pub(crate) fn excused(node: &Node, core: &Core) -> BTreeSet<Identity> {
     config.identities().into_iter().filter(is_gone).chain(stateless).collect()
 }
 
-/// While some log is in doubt: the connected peer with the newest log, if it is newer than this
-/// node's. A peer that is gone does not count, as an operator must be able to go on without it.
+/// The connected peer with the newest log, if it is newer than this node's. A peer that is gone
+/// does not count, as an operator must be able to go on without it.
 pub(crate) fn peer_with_more(node: &Node, core: &Core) -> Option<NodeId> {
-    let is_in_doubt = core.bound().is_some() || core.blocked_by().is_some();
-    let linked = linked_ends(node).filter(|_| is_in_doubt);
-    let newest = linked.chain(reported_ends(node)).max().filter(|(end, _)| *end > log_end(core));
-    // A peer of an earlier release may not have told the end of its log.
-    let unwilling = || blocked_by(node, core).and(core.unwilling_voters().pop());
-    newest.map(|(_, peer)| peer).or_else(|| Some(unwilling()?.node))
+    let newest = told_ends(node).max().filter(|(end, _)| *end > log_end(core));
+    newest.map(|(_, peer)| peer).or_else(|| unwilling_peer(node, core))
+}
+
+/// A voter that refuses this node while lost entries block the election. It has a newer log, even
+/// if its release does not tell the end of that.
+pub(crate) fn unwilling_peer(node: &Node, core: &Core) -> Option<NodeId> {
+    Some(blocked_by(node, core).and(core.unwilling_voters().pop())?.node)
 }
 
 /// The damaged members that keep a connected quorum from electing. `None` beside a peer that
@@ -96,12 +98,9 @@ fn awaited_members(node: &Node, core: &Core) -> Vec<NodeId> {
     BTreeSet::from_iter(awaited.map(|who| who.node)).into_iter().collect()
 }
 
-/// The ends of the linked peers' logs, which they tell while they know no leader.
-fn linked_ends(node: &Node) -> impl Iterator<Item = (LogEnd, NodeId)> {
-    node.links.iter().filter_map(|(id, link)| Some((link.ranks.peers_end()?, *id)))
-}
-
-/// The ends that peers have reported while they or this node are suspect.
-fn reported_ends(node: &Node) -> impl Iterator<Item = (LogEnd, NodeId)> {
-    node.rollback.reports.iter().map(|(id, report)| (report.end, *id))
+/// The ends of the connected peers' logs. They tell them while they know no leader, and report them
+/// while they or this node are suspect.
+pub(crate) fn told_ends(node: &Node) -> impl Iterator<Item = (LogEnd, NodeId)> {
+    let linked = node.links.iter().filter_map(|(id, link)| Some((link.ranks.peers_end()?, *id)));
+    linked.chain(node.rollback.reports.iter().map(|(id, report)| (report.end, *id)))
 }

@@ -8,6 +8,7 @@ use crate::admin::{AdminAnswer, AdminError, Recovery};
 use crate::capabilities::{READS, READS_HEALTH, READS_ROLES, READS_SECRETS};
 use crate::codec::{Wire, wire_enum, wire_struct};
 use crate::error::RejectReason;
+use crate::position::NodePosition;
 use crate::wire::READS_QUORUM_CHECKS;
 use crate::wire::handshake::reject_for;
 
@@ -23,6 +24,7 @@ const REFUSED: u8 = 5;
 const STATUS_WITH_SECURITY: u8 = 6;
 const STATUS_WITH_HEALTH: u8 = 7;
 const RIGHTS_CHANGED: u8 = 8;
+const POSITION: u8 = 16;
 
 /// Appends an answer.
 pub fn encode_admin_answer(answer: &AdminAnswer, writer: &mut Writer) {
@@ -63,6 +65,10 @@ pub fn encode_admin_answer_for(reads: u64, answer: &AdminAnswer, writer: &mut Wr
             writer.u8(RIGHTS_CHANGED);
             index.encode(writer);
             missing.encode(writer);
+        }
+        AdminAnswer::Position(position) => {
+            writer.u8(POSITION);
+            position.encode(writer);
         }
         AdminAnswer::Transferred => writer.u8(TRANSFERRED),
         AdminAnswer::Recovered(recovery) => {
@@ -129,6 +135,7 @@ pub fn decode_admin_answer(bytes: &[u8]) -> Result<AdminAnswer, Malformed> {
             let (index, missing) = Wire::decode(&mut reader)?;
             AdminAnswer::RightsChanged { index, missing }
         }
+        POSITION => AdminAnswer::Position(Box::new(NodePosition::decode(&mut reader)?)),
         TRANSFERRED => AdminAnswer::Transferred,
         RECOVERED => AdminAnswer::Recovered(Recovery::decode(&mut reader)?),
         REFUSED => AdminAnswer::Refused(AdminError::decode(&mut reader)?),
@@ -138,6 +145,16 @@ pub fn decode_admin_answer(bytes: &[u8]) -> Result<AdminAnswer, Malformed> {
     Ok(answer)
 }
 
+wire_struct!(NodePosition {
+    cluster_id,
+    epoch,
+    node,
+    has_quorum,
+    listed,
+    committed,
+    newest,
+    log_end
+});
 wire_struct!(Recovery { epoch, index, survivor_index, may_be_lost: text });
 
 wire_enum!(AdminError, "no such refusal", {

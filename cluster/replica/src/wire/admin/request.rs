@@ -26,6 +26,7 @@ wire_enum!(AdminRequest, "no such admin request", {
     9 => Reinstate(revoked),
     10 => ResetClock,
     15 => Forced(request: (encode_forced, decode_forced)),
+    16 => Position,
 });
 
 fn encode_forced(request: &AdminRequest, writer: &mut Writer) {

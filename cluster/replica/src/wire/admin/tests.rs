@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use proptest::prelude::*;
-use quorate_consensus::{NodeId, Role};
+use quorate_consensus::{EntryIndex, NodeId, Role, Term};
 use quorate_engine::Index;
 use quorate_schema::bytes::{Reader, Writer};
 
@@ -36,7 +36,25 @@ fn request() -> impl Strategy<Value = AdminRequest> {
         (node(), shown(75)).prop_map(|(node, addr)| AdminRequest::SetAddress { node, addr }),
         node().prop_map(|to| AdminRequest::TransferLeadership { to }),
         Just(AdminRequest::Recover),
+        Just(AdminRequest::Position),
     ]
+}
+
+#[test]
+fn a_position_is_read_back() {
+    let position = crate::position::NodePosition {
+        cluster_id: 1,
+        epoch: Epoch { counter: 2, bits: 3 },
+        node: NodeId(4),
+        has_quorum: true,
+        listed: vec![NodeId(4), NodeId(5)],
+        committed: Index(6),
+        newest: Some(Index(7)),
+        log_end: Some((Term(8), EntryIndex(9))),
+    };
+    let (answer, mut writer) = (AdminAnswer::Position(Box::new(position)), Writer::new());
+    encode_admin_answer(&answer, &mut writer);
+    assert_eq!(decode_admin_answer(writer.as_slice()), Ok(answer));
 }
 
 fn member() -> impl Strategy<Value = ClusterMember> {
