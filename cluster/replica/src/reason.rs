@@ -176,6 +176,7 @@ fn describe_disks(troubles: &[(NodeId, String)]) -> Message {
 fn describe_risk(damaged: &[NodeId], missing: &[NodeId], index: Index, from: &str) -> Message {
     let step = match missing {
         [] => "Wait for an election, or upgrade any older node".to_owned(),
+        _ if missing == damaged => "It cannot vote, and the cluster needs its vote".to_owned(),
         [_] => format!("Start {} with its own data", Nodes(missing)),
         _ => format!("Start {} with their own data", Nodes(missing)),
     };

@@ -56,6 +56,10 @@ impl Member {
         }
     }
 
+    pub(in super::super) fn is_held(&self) -> bool {
+        self.pairing.is_held()
+    }
+
     pub(super) fn pair_deadline(&self, node: &Node) -> Ticks {
         if !pair::is_paired(node, &self.core) {
             return NEVER;

@@ -61,10 +61,10 @@ impl Member {
 
     /// The obstacle between this node and a leader with a quorum.
     pub(super) fn reach(&self, node: &Node) -> QuorumReason {
-        let lack =
-            self.lack_by_newer_ranks(node).or_else(|| loss::commits_at_risk(node, &self.core));
-        let of_pair = self.why_not_alone(node).map(|why| QuorumReason::Arbiter { why: why.into() });
-        if let Some(lack) = of_pair.or(lack) {
+        let risk = loss::commits_at_risk(node, &self.core);
+        let of_pair = self.why_not_alone(node).filter(|_| risk.is_none());
+        let of_pair = of_pair.map(|why| QuorumReason::Arbiter { why: why.into() });
+        if let Some(lack) = of_pair.or_else(|| self.lack_by_newer_ranks(node)).or(risk) {
             return lack;
         }
         let config = self.core.config();

@@ -3,9 +3,10 @@
 
 use quorate_planted::plant;
 
+use super::super::evidence::is_outdated;
 use super::super::message::Standing;
 use super::super::node::Link;
-use super::super::register::{Found, Record};
+use super::super::register::Found;
 use super::super::view::{View, log_end};
 use super::Pairing;
 
@@ -44,12 +45,8 @@ impl Pairing {
 
     fn next_hold(&self, view: &View<'_>) -> Option<Hold> {
         let View { node, core, .. } = *view;
-        // The winner itself may have lost the entry that gave its peer a rank again.
-        let is_ahead = |Record { round, .. }: &Record| {
-            round.generation > log_end(core) && round.winner != Some(node.identity())
-        };
         match (node.register.found, self.hold) {
-            (Found::Own(record), _) if is_ahead(&record) => Some(Hold::Outdated),
+            (Found::Own(record), _) if is_outdated(view, &record) => Some(Hold::Outdated),
             (Found::Own(record), _) if !record.is_asked => None,
             (Found::Later(_), _) | (_, Some(Hold::Recovered)) => {
                 (!meets_peer(view)).then_some(Hold::Recovered)

@@ -7,6 +7,7 @@ use quorate_consensus::{Core, Identity, LogEnd, NodeId};
 
 use super::super::message::Standing;
 use super::super::node::{Link, Node};
+use super::super::register::{Found, Record};
 use super::super::view::log_end;
 use super::Trust;
 use crate::reason::QuorumReason;
@@ -59,10 +60,50 @@ pub(crate) fn blocked_by(node: &Node, core: &Core) -> Option<Vec<Identity>> {
     (!core.unwilling_voters().iter().any(is_led)).then_some(damaged)
 }
 
-/// [`QuorumReason::CommitsAtRisk`] if lost entries keep a connected quorum from electing.
+/// Whether the arbiter would let this node of a pair continue, but for the entries that it may have
+/// lost. The two are then a quorum that waits.
+pub(crate) fn could_claim(record: Option<&Record>, core: &Core) -> bool {
+    let (Some(record), Some(own)) = (record, core.config().arbitration()) else { return false };
+    let (found, me) = (record.round, core.identity());
+    !core.connected_quorum()
+        && core.config().rank_of(me) > 0
+        && found.register == own.register
+        && found.generation <= own.generation
+        && found.winner.is_none_or(|winner| winner == me)
+}
+
+/// Whether this node had all the votes that it needs, but lost them with its earlier incarnation.
+fn has_lost_own_quorum(node: &Node, core: &Core) -> bool {
+    let (config, own) = (core.config(), node.identity());
+    core.leader().is_none()
+        && config.is_quorum(|who| who.node == own.node)
+        && !config.is_quorum(|who| who == own)
+}
+
+/// [`QuorumReason::CommitsAtRisk`] if lost entries keep a connected quorum from electing, a node of
+/// a pair from claiming, or an only voter from leading again.
 pub(crate) fn commits_at_risk(node: &Node, core: &Core) -> Option<QuorumReason> {
-    let damaged = blocked_by(node, core)?.into_iter().map(|who| who.node).collect();
-    Some(risk(node, core, damaged, awaited_members(node, core)))
+    let own = node.identity().node;
+    if let Some(damaged) = blocked_by(node, core) {
+        let damaged = damaged.into_iter().map(|who| who.node).collect();
+        return Some(risk(node, core, damaged, awaited_members(node, core)));
+    }
+    if core.bound().is_some() && could_claim(node.register.own(), core) {
+        return Some(risk(node, core, vec![own], awaited_members(node, core)));
+    }
+    let has_other_won = match node.register.found {
+        Found::Own(record) => record.round.winner.is_some_and(|winner| winner.node != own),
+        Found::Later(_) => true,
+        Found::Unknown | Found::Void => false,
+    };
+    (has_lost_own_quorum(node, core) && !has_other_won).then(|| {
+        // Its log may end before others got their votes.
+        let listed = node.member_list.iter().filter(|(_, listed)| listed.rank > 0);
+        let absent =
+            listed.map(|(id, _)| id).filter(|id| *id != own && !node.links.contains_key(id));
+        let absent: Vec<NodeId> = absent.collect();
+        risk(node, core, vec![own], if absent.is_empty() { vec![own] } else { absent })
+    })
 }
 
 /// The same if this node would have a quorum with the peers whose disks are suspect.

@@ -40,7 +40,8 @@
 //! 6. A leader whose quorum works without the suspect tells it to join as a new incarnation. That
 //!    is safe because a new incarnation has promised nothing, and gets its vote through the log.
 //! 7. Otherwise the suspect waits for the report of every member of the newest reported log, except
-//!    for learners and a founder's joiners that have no state (`unheard_peers`). Each candidate or
+//!    for learners and a founder's joiners that have no state (`unheard_peers`). A suspect that
+//!    is a quorum by itself also gives the other listed nodes a moment to report. Each candidate or
 //!    leader that it may have answered is among them, so the highest reported term bounds its
 //!    promises. It enters that term with its vote spent, and votes as if it had every entry of that
 //!    term. The rules for such votes are in the consensus core's `loss`. A node whose log was only
@@ -67,7 +68,8 @@
 //!   and lacks no commit, so it goes from plain to cleared at once, without a bound.
 //! * The file of the memory is missing. Rule 3 then leaves the detection to the peers.
 //! * A copy is from a time when its node was the only voter, other than by rule 4. It names no
-//!   member to ask, and is cleared at once, even if other nodes got a vote later.
+//!   member to wait for, even if other nodes got a vote later. Only an arbiter (`evidence`) or a
+//!   listed node that is running can object.
 //! * Rule 2 accepts a jump of a later term than the peer had when it met the other incarnation. A
 //!   peer whose term was behind even then takes an earlier jump for a new one.
 //! * With `accept_loss_after` or `recover` an operator ends the wait of rule 7, and may lose
@@ -218,6 +220,9 @@ pub(crate) struct Rollback {
     /// The newest account of its log from each peer that is in quarantine.
     reports: BTreeMap<NodeId, Report>,
     asked_at: Ticks,
+    /// Until when a suspect that needs no other vote waits for the listed nodes; none before its
+    /// first step.
+    listens_until: Option<Ticks>,
     /// Since when a connected quorum waits for this node's doubt.
     blocking_since: Option<Ticks>,
     /// The node is cleared, but its disk does not yet have all entries that it may have lost.
@@ -268,6 +273,11 @@ impl Rollback {
 
     pub(super) fn is_suspect(&self) -> bool {
         self.says.trust == Trust::Suspect
+    }
+
+    /// Whether the disk is or was suspect, and the node has not caught up since.
+    pub(super) fn was_restored(&self) -> bool {
+        self.is_suspect() || self.is_catching_up
     }
 
     /// Whether the node takes part, but would doubt its disk again after a restart.

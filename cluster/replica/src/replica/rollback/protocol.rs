@@ -14,7 +14,8 @@ use super::super::member_list::MemberList;
 use super::super::message::{PeerMessage, Standing};
 use super::super::node::Link;
 use super::super::peers::Peers;
-use super::{DiskReport, Memory, Provenance, Quarantined, Rollback, Trust, displaced};
+use super::super::register::Record;
+use super::{DiskReport, Memory, Provenance, Quarantined, Rollback, Trust, displaced, loss};
 use crate::logging::warn;
 
 /// How often a suspect asks, ms.
@@ -26,6 +27,10 @@ const HOLDS_EVERY_MS: Ticks = 1_000;
 /// The shortest interval between two periodic writes of the peers' `Holds` reports, ms.
 const STORE_EVERY_MS: Ticks = 10_000;
 
+/// How long a suspect that is a quorum by itself waits for nodes that are only listed, ms. Those
+/// that are running have dialled it by then.
+const LISTEN_MS: Ticks = 2_000;
+
 /// A restored node that stops waiting skips this many terms, which absent nodes may have used. Two
 /// histories with the same term could not be told apart.
 const UNKNOWN_TERMS: u64 = 1 << 12;
@@ -36,6 +41,11 @@ pub(crate) struct Context<'a> {
     pub(crate) now: Ticks,
     pub(crate) links: &'a BTreeMap<NodeId, Link>,
     pub(crate) peers: &'a Peers,
+    pub(crate) member_list: &'a MemberList,
+    /// The record at the pair's arbiter, while that answers.
+    pub(crate) record: Option<&'a Record>,
+    /// The pair keeps this node from leading, whatever entries it gives up.
+    pub(crate) is_held: bool,
     /// The nodes that were to join this founder.
     pub(crate) awaited_voters: &'a [NodeId],
     /// None unless the node is a member.
@@ -213,6 +223,7 @@ impl Rollback {
     pub(crate) fn attend(&mut self, context: &Context<'_>) -> Vec<Effect> {
         let (now, mut out) = (context.now, Vec::new());
         if self.is_suspect() {
+            self.listens_until.get_or_insert(now + LISTEN_MS);
             if now >= self.asked_at + ASK_EVERY_MS {
                 self.asked_at = now;
                 let peers =
@@ -286,7 +297,7 @@ impl Rollback {
         seen.extend([displaced::mark_of(settings.identity)]);
         Some(Memory {
             incarnation: settings.identity.incarnation,
-            is_suspect: self.is_suspect() || self.is_catching_up,
+            is_suspect: self.was_restored(),
             cut_from: self.cut_from,
             seen,
         })
@@ -305,6 +316,13 @@ impl Rollback {
         let unheard = joiners.iter().filter(|node| !self.reports.contains_key(node));
         let is_founder = is_only_voter(context.settings.identity, &config);
         let unheard = unheard.filter(|_| is_founder).map(|node| (*node, 0));
+        // Since the copy was made, any listed node may have got a vote, and newer commits.
+        let own = context.settings.identity;
+        let listens = self.listens_until.is_none_or(|until| context.now < until)
+            && config.is_quorum(|who| who == own);
+        let listed = context.member_list.iter().map(|(node, _)| node);
+        let listed = listed.filter(|node| *node != own.node && !self.reports.contains_key(node));
+        let unheard = unheard.chain(listed.filter(|_| listens).map(|node| (node, 0)));
         let members = core.unreported(&self.reports).into_iter();
         let members = members.map(|who| (who.node, config.rank_of(who)));
         // The first release cannot be asked. A voter without state may just lack its disk.
@@ -336,7 +354,8 @@ impl Rollback {
             return None;
         }
         if core.bound().is_some() {
-            let gives_up = self.has_waited_enough(context, core.is_quorum_waiting());
+            let is_blocking = core.is_quorum_waiting() || loss::could_claim(context.record, core);
+            let gives_up = self.has_waited_enough(context, is_blocking && !context.is_held);
             return gives_up.then_some(Effect::AcceptLoss);
         }
         if self.is_catching_up {
@@ -451,9 +470,10 @@ impl Rollback {
         let has_log =
             |node| self.quarantined.get(&node).is_some_and(|it: &Quarantined| !it.is_stateless);
         let is_here = |who: Identity| who == core.identity() || has_log(who.node);
-        let is_blocking = core.newest_config(&self.reports).is_quorum(is_here);
+        let is_blocking = core.newest_config(&self.reports).is_quorum(is_here)
+            || loss::could_claim(context.record, core);
         let is_complete = self.unheard_peers(context).is_empty();
-        if !is_complete && !self.has_waited_enough(context, is_blocking) {
+        if !is_complete && !self.has_waited_enough(context, is_blocking && !context.is_held) {
             return;
         }
         if let (CoreInput::Forgot { term, .. }, false) = (&mut forgotten, is_complete) {
