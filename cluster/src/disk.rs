@@ -7,7 +7,7 @@ use std::{fs, io};
 use quorate_durable::{
     BEFORE_RECOVERY, Disks, Durability, DurableError, FileWatch, LOG, Mode, PARTS,
 };
-use quorate_log::{Disk, Home, LogError};
+use quorate_log::{Disk, Folder, Home, LogError};
 use tracing::warn;
 
 use crate::disk_watch::DiskWatch;
@@ -19,8 +19,8 @@ const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 /// The name of a new log until it replaces a damaged one.
 const NEW: &str = "log.new";
 
-/// Opens the folder of a node. A damaged log is put aside: the other nodes have its entries, and
-/// this node rejoins as a new incarnation.
+/// Opens the folder of a node. A damaged log is put aside: the node keeps the entries before the
+/// damage, and rejoins as a new incarnation.
 pub(crate) fn open(
     durability: &Durability,
     watch: &DiskWatch,
@@ -38,8 +38,11 @@ pub(crate) fn open(
             let aside = begin_anew(&home, checkpoints, params)?;
             drop(log); // its lock kept other processes from doing the same
             warn!(%damage, aside = %aside.display(),
-                "the log is damaged and was moved aside. This node must get its data from the \
-                 other nodes");
+                "the log is damaged and was moved aside. This node keeps the entries before the \
+                 damage, and must get the rest from the other nodes");
+            if let Err(error) = keep_intact(durability, &aside) {
+                warn!(%error, "not all entries before the damage could be kept");
+            }
             open(Disks::open(durability)?)
         }
         opened => opened,
@@ -89,6 +92,13 @@ fn begin_anew(
     let log = checkpoints[0].seal().over(Arc::new(home.folder(NEW).map_err(&failed)?));
     Storage::open_damaged(Disks { log, checkpoints }, params)?;
     home.replace(LOG, NEW).map_err(failed)
+}
+
+fn keep_intact(durability: &Durability, aside: &Path) -> Result<(), DurableError> {
+    let disks = Disks::open(durability)?;
+    let damaged = Folder::open(aside).map_err(DurableError::of_folder(aside, ""))?;
+    let damaged = disks.log.seal().over(Arc::new(damaged));
+    Ok(Storage::open(disks, storage_params(durability))?.keep_intact(damaged)?)
 }
 
 /// Identifies the current boot of the machine; 0 if that is not possible.

@@ -3,9 +3,9 @@
 
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
-use std::path::{self, Path};
+use std::path::{self, Path, PathBuf};
 
-use quorate_durable::{BEFORE_RECOVERY, Durability, FileWatch, Inspect, PARTS};
+use quorate_durable::{BEFORE_RECOVERY, Durability, FileWatch, Inspect, LOG, PARTS};
 use quorate_forks::locks::Mutex;
 use quorate_log::Key;
 use tracing::warn;
@@ -28,6 +28,8 @@ pub(crate) struct Inspector {
     pub(crate) unfit_settings: Mutex<Option<String>>,
     /// Why the last timed backup was not written.
     pub(crate) backup_failure: Mutex<Option<String>>,
+    /// The newest damaged log that the data directory had when it was opened.
+    pub(crate) damaged_log: Option<PathBuf>,
     found: Mutex<Vec<Warning>>,
 }
 
@@ -39,6 +41,7 @@ impl Inspector {
         }
         let inodes = inodes(&durability.folder);
         let new = Self {
+            damaged_log: damaged_log(&durability.folder),
             durability,
             files,
             inodes,
@@ -149,6 +152,18 @@ impl Inspect for Inspector {
     fn look(&self) {
         self.inspect();
     }
+}
+
+/// The log that was put aside last, if one is still there.
+fn damaged_log(folder: &Path) -> Option<PathBuf> {
+    let numbered = |folder: PathBuf, name: String| {
+        fs::read_dir(folder).into_iter().flatten().flatten().filter_map(move |entry| {
+            let number: u32 = entry.file_name().to_str()?.strip_prefix(&name)?.parse().ok()?;
+            Some((number, entry.path()))
+        })
+    };
+    let beside = numbered(folder.to_owned(), format!("{LOG}.damaged-"));
+    beside.chain(numbered(folder.join(LOG), "damaged-".to_owned())).max().map(|(_, path)| path)
 }
 
 fn inodes(folder: &Path) -> [Option<u64>; 3] {

@@ -1,5 +1,6 @@
 //! Gathers the problems that only this node can see, for its health report.
 
+use quorate_consensus::Identity;
 use tracing::warn;
 
 use super::Runtime;
@@ -48,10 +49,28 @@ impl Runtime {
         }
     }
 
+    /// A damaged log is a problem until this node has a leader to get the lost entries from.
+    fn damage_warning(&self) -> Option<Warning> {
+        let path = self.log_writer.as_ref()?.inspector.damaged_log.as_ref()?;
+        let core = self.replica.core()?;
+        let is_former = |who: &Identity| who.node == self.own && *who != core.identity();
+        if core.leader().is_some() || !core.config().identities().iter().any(is_former) {
+            return None;
+        }
+        let text = format!(
+            "has moved its damaged log to {}. It has kept the transactions up to log index {}, and \
+             may have lost later ones",
+            path.display(),
+            self.replica.position().newest?
+        );
+        Some(Warning::new(ProblemKind::SetAside, text))
+    }
+
     pub(super) fn with_warnings(&self, mut health: NodeHealth) -> NodeHealth {
         let (noted, found) = (&self.checkups.noted, &mut health.warnings);
         found.extend(noted.while_forming.clone().filter(|_| self.stamp.0 == 0));
         found.extend(noted.dropped_commits.clone());
+        found.extend(self.damage_warning());
         found.extend(self.replica.memory_warning());
         found.extend(self.clock_warnings());
         found.extend(self.asker.certificate_warning().map(|(warning, _)| warning));

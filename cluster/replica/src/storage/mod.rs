@@ -23,6 +23,7 @@
 mod checkpoints;
 mod doubt;
 mod format;
+mod intact;
 mod memory;
 mod opening;
 pub mod placed;

@@ -9,8 +9,8 @@
 //! damaged since. The node keeps its incarnation then, and notes how far its log may have reached.
 //! It votes as if it still had those entries, until it has fetched them from a leader.
 //!
-//! A log that is damaged further back is put aside. The node then returns as every new incarnation
-//! does.
+//! A log that is damaged further back is put aside, and only the entries before the damage are kept
+//! (`intact`). The node then returns as every new incarnation does.
 
 use std::sync::Arc;
 
@@ -98,7 +98,7 @@ impl Storage {
     }
 
     /// The newest checkpoint whose head can be read.
-    fn newest_head(&self) -> Option<(Label, ImageHead)> {
+    pub(super) fn newest_head(&self) -> Option<(Label, ImageHead)> {
         let is_current = |label: &Label| label.generation == self.life.generation;
         let head_of = |slot: &Slot| Some((slot.label.filter(is_current)?, slot.head().ok()?));
         self.slots.iter().filter_map(head_of).max_by_key(|(label, _)| *label)
@@ -134,7 +134,7 @@ impl Storage {
         let past = match &life {
             None => Past::None,
             Some(life) if life.ending == Ending::Wrong => Past::Lost,
-            Some(life) if !is_whole(&log, &slots, life.generation) => Past::Lost,
+            Some(life) if !is_whole(&log, &slots, life) => Past::Lost,
             Some(Life { incarnation, run, boot, is_sync, ending, .. }) => {
                 let is_same_boot = *boot == params.boot && *boot != 0;
                 let has_all = *is_sync
@@ -321,7 +321,8 @@ impl Storage {
             let Some(label) = slot.label.filter(|label| label.generation == generation) else {
                 continue;
             };
-            if !is_empty && first > label.last.next().0 {
+            // The entries that were kept of a damaged log may follow only the newer checkpoint.
+            if !is_empty && first > label.last.next().0 && self.past != Past::Doubtful {
                 continue;
             }
             match slot.install(label, applier) {
@@ -351,9 +352,11 @@ fn end_before_cut(lost: Option<LostWrite>) -> LogEnd {
 }
 
 /// True if there is a checkpoint from which the log goes on.
-fn is_whole(log: &Log, slots: &[Slot], generation: u32) -> bool {
+fn is_whole(log: &Log, slots: &[Slot], life: &Life) -> bool {
     let (first, end) = log.range();
-    let reaches = |label: Label| first == end || first <= label.last.next().0;
+    // The entries that were kept of a damaged log can be given up.
+    let needs_no_log = first == end || life.ending == Ending::Doubtful;
+    let reaches = |label: Label| needs_no_log || first <= label.last.next().0;
     let labels = slots.iter().filter_map(|slot| slot.label);
-    labels.filter(|label| label.generation == generation).any(reaches)
+    labels.filter(|label| label.generation == life.generation).any(reaches)
 }

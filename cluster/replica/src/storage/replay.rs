@@ -98,6 +98,11 @@ impl Storage {
         (applier, own): (&Applier, &Dictionary),
     ) -> Result<(), DurableError> {
         let first = stored.last.next();
+        let (oldest, end) = self.log.range();
+        if oldest < end && oldest > first.0 {
+            self.begins_anew = true; // the checkpoint that these entries follow cannot be used
+            return Ok(());
+        }
         // A checkpoint can hold the effect of entries that never reached the log. The log may have
         // others in their places, which are void.
         let at_last = self.log.entries(stored.last.0).next().transpose()?;
