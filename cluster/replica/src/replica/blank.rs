@@ -247,7 +247,8 @@ fn persist_identity(node: &mut Node) {
     }
     node.persisting += 1;
     let persist = Persist::plain(node.persisting, EntryIndex(0));
-    node.output(Output::Persist(Persist { must_wait: true, ..persist }));
+    let promiser = Some(node.identity().incarnation);
+    node.output(Output::Persist(Persist { must_wait: true, promiser, ..persist }));
 }
 
 /// Two nodes that would form a cluster have different schemas, and neither takes precedence.

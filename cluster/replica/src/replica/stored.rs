@@ -7,7 +7,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use quorate_consensus::{Entry, EntryIndex, HardState, Identity};
+use quorate_consensus::{Entry, EntryIndex, HardState, Identity, Incarnation};
 use quorate_engine::ImageStream;
 use quorate_forks::locks::Mutex;
 
@@ -37,6 +37,8 @@ pub struct Persist {
     pub entries: Vec<Entry>,
     /// Entries up to here are committed. Once this write is stored, the stored log holds them.
     pub commit: EntryIndex,
+    /// The incarnation that promises to form a cluster. It may be newer than the process.
+    pub promiser: Option<Incarnation>,
 }
 
 impl Persist {
@@ -49,6 +51,7 @@ impl Persist {
             hard: None,
             entries: Vec::new(),
             commit,
+            promiser: None,
         }
     }
 }

@@ -204,6 +204,9 @@ impl Storage {
                     queue.pop_front().expect("it was looked at").sequence
                 }
                 None if self.life.generation == 0 => {
+                    if let Some(new) = first.promiser.filter(|it| it.0 != self.life.incarnation) {
+                        (self.life.incarnation, self.life.run) = (new.0, 0);
+                    }
                     promise::write(&*self.disk, self.life.incarnation, self.life.run)?;
                     self.has_promise = true;
                     queue.pop_front().expect("it was looked at").sequence

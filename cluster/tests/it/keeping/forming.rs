@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use super::{is_ready_within, machines};
 use crate::support::mini::{DDL, Machine, Mini, settings};
-use quorate_cluster::replica::{Replica, ReplicaSettings};
+use quorate_cluster::replica::{DiskReport, Input, PeerMessage, Replica, ReplicaSettings};
 use quorate_cluster::storage::{Past, Storage};
 use quorate_consensus::Identity;
 use quorate_durable::Disks;
@@ -143,6 +143,22 @@ fn a_disk_that_is_rolled_back_to_its_promise_joins_as_a_new_incarnation() {
     assert_eq!(mini.nodes[2].identity, before);
     assert!(is_ready_within(&mut mini, &[0, 1, 2], 20_000));
     assert!(mini.nodes[2].identity != before && mini.nodes[2].knows("fact"));
+}
+
+#[test]
+fn a_blank_node_stores_its_promise_under_its_new_incarnation() {
+    let (_, promised) = running_and_promised();
+    let mut mini = Mini::open(&[1; 3], &machines(3), true);
+    mini.reboot(settings(2, &[1; 3]), promised.open(true, 1));
+    let (before, from) = (mini.nodes[2].identity, mini.nodes[0].identity);
+    mini.meet(0, 2);
+    mini.step(2, Input::Receive { from, message: PeerMessage::Disk(DiskReport::HadMore) });
+    assert_ne!(mini.nodes[2].identity, before);
+    mini.hold(|_, _, message| matches!(message, PeerMessage::Promised { .. }));
+    [(0, 1), (0, 2), (1, 2)].into_iter().for_each(|(a, b)| mini.meet(a, b));
+    mini.run(500);
+    let incarnation = mini.nodes[2].identity.incarnation.0;
+    assert_eq!(promised.open(true, 1).past(), Past::Promised { incarnation, run: 1 });
 }
 
 #[test]

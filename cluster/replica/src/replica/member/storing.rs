@@ -101,6 +101,7 @@ impl Member {
             hard: if begins_anew { Some(self.core.hard_state()) } else { hard },
             entries,
             commit: self.core.commit(),
+            promiser: None,
         }));
     }
 
