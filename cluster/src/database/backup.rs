@@ -6,6 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use quorate_consensus::NodeId;
 use quorate_durable::{Backup, BackupError, BackupInfo, Durability, RestoreError};
 use quorate_engine::{DatabaseParams, Index};
 use quorate_log::Key;
@@ -17,6 +18,7 @@ use super::{Database, OpenError, Options, Route};
 use crate::error::{ClusterError, ParamsError};
 use crate::fresh::{FreshError, Freshness};
 use crate::inspector::accept_for_backup;
+use crate::replica::HeldBackup;
 use crate::sweeper::Sweeping;
 use crate::wall_clock::unix_ms;
 
@@ -264,6 +266,9 @@ impl Database {
                 Opening { name, dictionary, database, checked: &checked, durability, sweeping };
             return match opening.clone().open(Start::Backup(Box::new(backup))) {
                 Err(Failed { backup: Some(held), .. }) if held.is_shared && held.is_in_use => {
+                    if !held.has_seen_founding {
+                        warn!("{JOINS_EARLIER_RESTORE}");
+                    }
                     opening.open(Start::Joining)
                 }
                 opened => opened,
@@ -286,7 +291,7 @@ impl Database {
     /// | --- | --- | --- |
     /// | was used before | | is opened as by [`Database::open`]; `backup` is not called |
     /// | is empty | are all empty | restores as by [`Database::restore`] |
-    /// | is empty | have a cluster | joins it, and warns if that did not begin with the backup |
+    /// | is empty | have a cluster | joins it, and warns unless it has just begun with the backup |
     ///
     /// `dictionary` is the application's own, which may be older or newer than the backup's.
     ///
@@ -363,18 +368,28 @@ impl Database {
         let OpenError::Cluster(ClusterError::Running { peer }) = *failed.error else {
             return Err(*failed.error);
         };
-        if failed.backup.is_some_and(|held| held.is_in_use) {
-            info!(target: "quorate::audit", peer = peer.0,
-                "joining the cluster that was restored from this backup");
-        } else {
-            warn!(
-                peer = peer.0,
-                "the backup was not restored: this node is joining a running cluster with \
-                 different data. To restore it, stop all nodes and empty their data directories, \
-                 which deletes the cluster's current data"
-            );
-        }
+        report_joining(failed.backup, peer);
         opening.open(Start::Joining).map_err(|failed| *failed.error)
+    }
+}
+
+const JOINS_EARLIER_RESTORE: &str = "the backup was not restored on this node: it is joining a \
+    running cluster that began with the same backup earlier, and may have changed since. To \
+    restore it again, stop all nodes and empty their data directories, which deletes the \
+    cluster's current data";
+
+/// Says why a node with a backup joins the cluster of `peer` instead of restoring.
+fn report_joining(backup: Option<HeldBackup>, peer: NodeId) {
+    match backup.filter(|held| held.is_in_use) {
+        Some(held) if held.has_seen_founding => info!(target: "quorate::audit", peer = peer.0,
+            "joining the cluster that was restored from this backup"),
+        Some(_) => warn!(peer = peer.0, "{JOINS_EARLIER_RESTORE}"),
+        None => warn!(
+            peer = peer.0,
+            "the backup was not restored: this node is joining a running cluster with different \
+             data. To restore it, stop all nodes and empty their data directories, which deletes \
+             the cluster's current data"
+        ),
     }
 }
 

@@ -150,11 +150,14 @@ impl Blank {
                     return Next::Fail(ClusterError::BackupsDiffer { peer, index, own_index });
                 }
                 own.is_shared = true;
+                own.founder = own.founder.filter(|it| it.node < from.node).or(Some(from));
                 Next::Stay
             }
             PeerMessage::Standing(Standing::Member(genesis, epoch)) => {
                 if let Some(backup) = &mut node.backup {
                     backup.is_in_use = backup.has_begun(genesis.cluster_id);
+                    backup.has_seen_founding =
+                        genesis.members.iter().any(|it| Some(it.identity) == backup.founder);
                     return Next::Fail(ClusterError::Running { peer: from.node });
                 }
                 let identity = node.identity();

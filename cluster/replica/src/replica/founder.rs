@@ -49,11 +49,23 @@ pub struct HeldBackup {
     pub is_shared: bool,
     /// The node met a cluster that began with this backup.
     pub is_in_use: bool,
+    /// That cluster began while this node was waiting with the backup, so it is no older one.
+    pub has_seen_founding: bool,
+    /// The lowest of the blank nodes that held the same backup.
+    pub(super) founder: Option<Identity>,
 }
 
 impl HeldBackup {
     pub(super) fn new(index: Index, hash: u128) -> Self {
-        Self { index, hash, awaits_voters: false, is_shared: false, is_in_use: false }
+        Self {
+            index,
+            hash,
+            awaits_voters: false,
+            is_shared: false,
+            is_in_use: false,
+            has_seen_founding: false,
+            founder: None,
+        }
     }
 
     /// The id of a cluster that begins with this backup. Half of its bits are `random`'s, and the
