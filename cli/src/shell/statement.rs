@@ -147,7 +147,8 @@ impl<'d> Sql<'d> {
     }
 
     fn run_here(&mut self, text: &str, printer: &mut Printer) -> Result<Option<u64>, Stop> {
-        let failed = |error| Stop::Problem(Problem::of(&error));
+        let database = &self.opened.database;
+        let failed = |error| Stop::Problem(problem_of(&error, database));
         if self.opened.read_only.is_some() {
             let kind = self.session.describe(text).map_err(failed)?.kind;
             if matches!(kind, StatementKind::Write | StatementKind::Schema) {
@@ -214,6 +215,18 @@ impl<'d> Sql<'d> {
             Stop::Failed(failure) => failure,
             Stop::Moves(why) => Failure::new(why),
         }
+    }
+}
+
+/// A node that starts without a quorum is still opening, but only its own reason helps the user.
+fn problem_of(error: &quorate_sql::Error, database: &quorate::Database) -> Problem {
+    use quorate::{CommitError, Error};
+    match (error.engine(), source::lag(database)) {
+        (Some(Error::Commit(CommitError::NotListening)), Some(why)) => {
+            let step = "Run `quorate status` for the next step, then retry";
+            Problem::new(Cause::Passing, format!("not committed: {why}. {step}"))
+        }
+        _ => Problem::of(error),
     }
 }
 
