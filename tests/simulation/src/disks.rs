@@ -93,6 +93,11 @@ impl Machine {
         self.log.copy_files();
     }
 
+    /// Cuts the newest write off its file, or removes that file. Neither looks like a torn write.
+    pub(crate) fn shorten_log(&self, is_whole_file: bool) {
+        self.log.damage_end(6 + u64::from(is_whole_file), &mut Random::for_disk(0));
+    }
+
     /// Rolls the disks back to an earlier copy.
     pub(crate) fn roll_back(&mut self, earlier: Machine) {
         *self = Machine { boots: self.boots, ..earlier };
@@ -128,8 +133,12 @@ impl Machine {
         assert!(bug.is_none_or(|bug| !bug.needs_disks()), "it needs the feature planted-bugs");
         let (storage, damage) = match Storage::open(self.disks(digest), params) {
             Err(DurableError::Log(damage @ LogError::Damaged { .. })) => {
-                self.log = Simulated::default(); // put aside
-                (Storage::open_damaged(self.disks(digest), params), damage.to_string())
+                let aside = self.disks(digest).log;
+                self.log = Simulated::default();
+                if let Ok(mut storage) = Storage::open_damaged(self.disks(digest), params) {
+                    let _ = storage.keep_intact(aside); // a node only warns
+                }
+                (Storage::open(self.disks(digest), params), damage.to_string())
             }
             opened => (opened, "no damage".to_owned()),
         };

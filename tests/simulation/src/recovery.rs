@@ -11,7 +11,8 @@
 //!   committed.
 //! * A transaction that the survivor did not hold never reappears, regardless of any answer about
 //!   it, and of any later action of nodes in another epoch.
-//! * No acknowledged transaction that the survivor had applied is missing.
+//! * No acknowledged transaction that the survivor had applied is missing. Unless the recovery is
+//!   forced, that holds for all nodes in the survivor's reach.
 //! * Within an epoch everything holds that holds without a recovery (see `checker`).
 
 use quorate_consensus::{Config, Identity};
@@ -41,6 +42,8 @@ pub(crate) struct Recoveries {
     in_vain: u32,
     /// The survivor's applied log index when it was asked.
     known: Index,
+    /// The greatest one among the nodes that the survivor could ask.
+    in_reach: Index,
     /// The node that was recovered apart from the others: its slot, and its epoch once it has one.
     apart: Option<(usize, Option<Epoch>)>,
 }
@@ -131,6 +134,32 @@ impl World {
         }
         self.note_survivor(slot)?;
         self.history.lists.begin_anew();
+        // Only a forced recovery begins beside nodes that have more, and so tests their return.
+        if self.now.is_multiple_of(2) {
+            self.recoveries.in_reach = Index(0);
+            return self.ask_as(slot, AdminRequest::Recover, true);
+        }
+        let answers = |other: &usize| {
+            self.nodes[*other].as_ref().is_some_and(|it| it.paused_until <= self.now)
+                && !self.network.is_walled(slot, *other)
+                && !self.network.is_walled(*other, slot)
+        };
+        let in_reach: Vec<usize> = (0..self.nodes.len()).filter(answers).collect();
+        self.ask_to_recover(slot, &in_reach)
+    }
+
+    /// Uses `recover` on this node, which first gets the positions of the nodes that are `asked`.
+    pub(crate) fn ask_to_recover(&mut self, slot: usize, asked: &[usize]) -> Result<(), String> {
+        let others = asked.iter().filter_map(|other| self.nodes[*other].as_ref());
+        let own = self.nodes[slot].as_ref().map(|process| process.identity.node);
+        let others = others.filter(|other| Some(other.identity.node) != own);
+        let members =
+            others.clone().filter(|it| self.is_current(it) && it.replica.core().is_some());
+        self.recoveries.in_reach = members.map(|it| it.replica.applied()).max().unwrap_or_default();
+        let positions = others.map(|other| other.replica.position()).collect();
+        if let Some(process) = &mut self.nodes[slot] {
+            process.replica.note_positions(positions);
+        }
         self.ask(slot, AdminRequest::Recover)
     }
 
@@ -155,7 +184,7 @@ impl World {
                 self.after(ASK_AGAIN_MS, Event::Recover);
                 return Ok(());
             }
-            // The survivor is suspect, and knows of a node with a newer log.
+            // A node in reach has a quorum or a newer log.
             AdminAnswer::Refused(AdminError::Invalid { .. }) if !is_apart => {
                 let end = |slot: usize| {
                     let (last, last_term) = self.nodes[slot].as_ref()?.replica.core()?.last();
@@ -189,6 +218,10 @@ impl World {
         if recovery.survivor_index < known || recovery.index <= recovery.survivor_index {
             return Err(format!("{recovery:?} of a node that had applied {known:?}"));
         }
+        let in_reach = self.recoveries.in_reach;
+        if recovery.survivor_index < in_reach {
+            return Err(format!("{recovery:?} beside a node that had applied {in_reach:?}"));
+        }
         let process = self.nodes[slot].as_mut().ok_or("a dead node answered")?;
         let held = look(&mut process.connection)?;
         let (lost, revived) = self.history.recovered(known, &held)?;
@@ -220,7 +253,7 @@ impl World {
         }
         let other = *self.rng.pick(&others);
         self.recoveries.apart = Some((other, None));
-        self.ask(other, AdminRequest::Recover)
+        self.ask_as(other, AdminRequest::Recover, true)
     }
 
     /// The nodes of the epoch apart end, and are started again without their state.

@@ -95,6 +95,12 @@ impl World {
         let is_seen = !self.knows_everybody(slot, life)
             || self.rng.below(4) == 0
             || was_quorum && !self.can_pair_lose(slot);
+        self.put_back(slot, disk, is_seen);
+        self.copies.starts_left = (!is_seen).then(|| self.lives[slot] - life);
+    }
+
+    /// Kills a node, and puts an earlier disk back. With `is_seen` its files are copies.
+    pub(crate) fn put_back(&mut self, slot: usize, disk: Machine, is_seen: bool) {
         if is_seen {
             disk.copy_files();
         }
@@ -105,7 +111,7 @@ impl World {
         self.machines[slot].roll_back(disk);
         self.note_bereft(slot, true);
         self.copies.roll_back = Some(slot);
-        self.copies.starts_left = (!is_seen).then(|| self.lives[slot] - life);
+        self.copies.starts_left = None;
     }
 
     /// A process is about to start. A disk that was rolled back must not get past its peers.

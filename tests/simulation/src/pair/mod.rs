@@ -4,6 +4,7 @@
 //! of every run. `dispensable` says when a node may lose its data. After the storm, `trials` strike
 //! a pair that is ready with one fault at a time, `overruling` tries `recover` on it, and
 //! `half_broken` a slow entry and a revocation.
+//! `slips` are an operator's mistakes with damaged disks and old copies.
 //!
 //! The usual checkers judge that the nodes never commit apart and lose no commit. They take a swap
 //! that the arbiter has really stored in place of the other node's vote.
@@ -13,6 +14,7 @@ mod dispensable;
 mod half_broken;
 mod mishaps;
 mod overruling;
+mod slips;
 mod trials;
 
 use std::collections::BTreeSet;

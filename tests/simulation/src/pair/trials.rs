@@ -36,7 +36,7 @@ const OVERDUE_AGAIN_MS: u64 = 9_000;
 const START_MS: u64 = 1_000;
 
 /// How long a whole pair may take until it is ready, ms.
-const READY_MS: u64 = 10_000;
+pub(super) const READY_MS: u64 = 10_000;
 
 /// One fault of a voter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -115,6 +115,8 @@ impl World {
             4..=5 => self.overrule(voters)?,
             6 if are_synced => self.damage_survivor(voters)?,
             7 => self.recover_both(voters)?,
+            8 if are_synced => self.recover_after_damage(voters)?,
+            9 if are_synced => self.restore_winner(voters)?,
             _ => self.fail_over(voters)?,
         }
         self.end_faults();
@@ -319,7 +321,7 @@ impl World {
         self.run_for(1_500, 2_500)
     }
 
-    fn end_faults(&mut self) {
+    pub(super) fn end_faults(&mut self) {
         self.heal_arbiters();
         for machine in &mut self.machines {
             machine.heal();
@@ -348,7 +350,7 @@ impl World {
     }
 
     /// Waits until the arbiter is armed for these voters, and both say so.
-    fn become_ready(&mut self, voters: [usize; 2]) -> Result<(), String> {
+    pub(super) fn become_ready(&mut self, voters: [usize; 2]) -> Result<(), String> {
         let is_ready = |world: &World| {
             let (pair, status) = (world.pair(), |it: &Process| it.replica.status().arbiter);
             let says_so = |slot: &usize| {
