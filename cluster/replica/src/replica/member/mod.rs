@@ -13,7 +13,7 @@
 //! | `leading`, `deferred`, `calls`, `turns`, `under_way` | the leader certifies and logs them |
 //! | `log`, `storing`, `work`, `digests`, `loss` | entries are stored, applied and compared |
 //! | `reads`, `arrival`, `transfer` | fresh reads, and catching up |
-//! | `succession`, `bridge`, `reach`, `ranks`, `stalls` | who should lead, and why there is no quorum |
+//! | `succession`, `bridge`, `reach`, `ranks`, `stalls` | who should lead, and why none can |
 //!
 //! Invariants (`invariants` checks these and the parts' after every step, as far as that is cheap):
 //!
