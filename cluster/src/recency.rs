@@ -31,7 +31,8 @@ use crate::slot::{FreshSlot, Slot};
 /// The longest wait of a reader that can do without the answer.
 const CONFIRM_LIMIT: Duration = Duration::from_secs(1);
 
-/// A node that knows no leader after this long has lost its quorum. An election is over sooner.
+/// How long a read waits before its usual limit begins. Together they outlast the time in which
+/// a node notices that its network has gone silent.
 const VERDICT_LIMIT: Duration = Duration::from_secs(3);
 
 /// The same after a read has failed, when the node has had its time already.

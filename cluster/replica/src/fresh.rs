@@ -109,13 +109,17 @@ impl FreshError {
         }
     }
 
-    /// True if the time ran out at a node that has a leader and a quorum.
+    /// True if the time ran out at a node that has a quorum, with or without a leader.
     #[doc(hidden)]
     pub fn is_only_behind(&self) -> bool {
-        matches!(
-            self,
-            Self::TimedOut { .. } | Self::NoQuorum { reason: QuorumReason::LeaderSilent { .. } }
-        )
+        use QuorumReason::{LeaderAway, LeaderSilent, NoLeader, NoLeaderInReach};
+        match self {
+            Self::NoQuorum { reason } => matches!(
+                reason,
+                NoLeader { .. } | NoLeaderInReach { .. } | LeaderAway { .. } | LeaderSilent { .. }
+            ),
+            other => matches!(other, Self::TimedOut { .. }),
+        }
     }
 
     /// The error of a `begin` that has not named its freshness.

@@ -165,8 +165,13 @@ fn a_tolerant_reader_gets_the_local_copy_while_there_is_no_quorum() {
 
 #[test]
 fn a_tolerant_reader_fails_while_its_node_is_only_behind() {
+    // The node still knows its leader, or it has begun an election.
+    side_by_side([20_000, 1_000], tolerant_readers_behind);
+}
+
+fn tolerant_readers_behind(election_timeout_ms: u64) {
     let site = Site::start_with(Freshness::Local, |mut params| {
-        (params.election_timeout_ms, params.commit_limit_ms) = (20_000, 1_000);
+        (params.election_timeout_ms, params.commit_limit_ms) = (election_timeout_ms, 1_000);
         params.departed_after_ms = 20_000;
         params.with_read_leases(false)
     });
