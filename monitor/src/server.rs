@@ -127,7 +127,11 @@ fn answer(question: Question, facts: Option<&Facts>) -> Reply {
         (Question::Ready, Some(facts)) => {
             let counts = facts.cluster.as_ref().is_none_or(ClusterStatus::own_vote_counts);
             let passes = counts && facts.verdict() != Verdict::Down;
-            json(if passes { OK } else { UNAVAILABLE }, &document::health(facts))
+            let mut body = document::health(facts);
+            if !passes && body["reason"].is_null() {
+                body["reason"] = "this node's vote does not count now. See `problems`".into();
+            }
+            json(if passes { OK } else { UNAVAILABLE }, &body)
         }
         (Question::Health { is_strict }, Some(facts)) => {
             let passes = match facts.verdict() {

@@ -413,8 +413,8 @@ table! {
     "Monitoring" {
         STATUS = row("status", Address, OWNER)
             .in_python("`Database.serve_status`")
-            .help("The address on which to serve the status page, /metrics and /health, without \
-                   TLS or a password")
+            .help("The address on which to serve the status page, /metrics, /health and /ready, \
+                   without TLS or a password")
             .advice("[The status port](../operating/monitoring.md) never shows records.");
         STATUS_INSECURE = row("status_insecure", Switch, OWNER_IN_CODE)
             .default("false")
