@@ -291,11 +291,11 @@ fn a_node_that_cannot_write_the_register_says_so_before_its_peer_fails() {
     assert_eq!(status(cluster.db(0)).can_lose(), Some(0));
 }
 
-pub fn is_covered(mini: &Mini) -> bool {
+pub(crate) fn is_covered(mini: &Mini) -> bool {
     mini.nodes.iter().all(|it| it.replica.status().arbiter.is_some_and(|it| it.is_ready))
 }
 
-pub fn mini_pair() -> Mini {
+pub(crate) fn mini_pair() -> Mini {
     let mut mini = Mini::open(&[1, 1], &[Machine::default(), Machine::default()], true);
     mini.nodes.iter_mut().for_each(|node| node.replica.set_arbiter(true));
     mini.link_all();

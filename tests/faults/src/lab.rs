@@ -330,7 +330,8 @@ fn card(node: usize) -> String {
 }
 
 /// A classic BPF program, in `tc`'s syntax, for frames on their way to a node. It drops the frames
-/// of some senders, those beyond `longest` bytes, and a share of the rest. Frames that are not IPv4 pass.
+/// of some senders, those beyond `longest` bytes, and a share of the rest. Frames that are not
+/// IPv4 pass.
 ///
 /// The instructions are those of the socket filter (McCanne, Jacobson: The BSD packet filter,
 /// 1993), with Linux's extension that loads a random word.
