@@ -62,8 +62,9 @@ def test_a_node_loses_its_vote_before_it_is_revoked_and_regains_it(site, is_lead
     name = f"node-{revoked.myid}"
     site.quorate("cert", "revoke", "--node", sound.address, serial(site, name))
     assert commits(site, sound)
-    assert "alone=nobody" in box.get("/")[1], "the two did not race for the arbiter"
+    assert f"alone={sound.myid}@" in box.get("/")[1], "an old copy of the other could still win"
     when(lambda: revoked.get("/ready")[0], lambda code: code == 503)
+    when(lambda: sound.get("/health")[1], lambda health: "certificate was revoked" in health)
 
     site.quorate("cert", "renew", "certs", name)
     install_certificates(revoked)
@@ -76,6 +77,16 @@ def test_a_node_that_revokes_itself_leaves_the_arbiter_to_its_peer(site):
     until(lambda: commits(site, sound))
     assert "alone=1@" in box.get("/")[1]
     assert "its certificate is revoked" in revoked.get("/health")[1]
+
+
+def test_a_refused_revocation_does_not_keep_a_node_from_claiming(site):
+    box, (survivor, lost) = certified_pair(site)
+    box.stop()
+    lost.stop()
+    refused = site.attempt("cert", "revoke", "--node", survivor.address, serial(site, "node-0"))
+    assert "nothing was changed" in refused.stderr
+    box.start()
+    until(lambda: commits(site, survivor))
 
 
 def test_a_revoked_arbiter_is_not_used_until_it_has_a_new_certificate(site):

@@ -81,6 +81,10 @@ fn serial(given: &str) -> Result<Revoked, String> {
                 "node {node} may still need the certificate in this file. Pass a serial number \
                  instead, as printed by `quorate cert renew` or `quorate cert show`"
             )),
+            None if info.is_arbiter => Err("the arbiter may still need the certificate in this \
+                                            file. Pass a serial number instead, as printed by \
+                                            `quorate cert renew` or `quorate cert show`"
+                .into()),
             None if info.role.is_none() => {
                 Err("not a user's certificate. To stop trusting a CA, remove it from ca.pem".into())
             }

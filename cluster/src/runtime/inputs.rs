@@ -179,7 +179,10 @@ impl Runtime {
             }
             Command::Admin(request, reply) => return self.admin(now, request, reply),
             Command::Recover(token, asked, found) => return self.recover(now, token, asked, found),
-            Command::AdminDone(token, answer) => return self.admin_answered(token, answer),
+            Command::AdminDone(token, answer) => {
+                self.revocations.note_answer(token, &answer);
+                return self.admin_answered(token, answer);
+            }
             Command::Demote(node, slot) => return slot.fill(self.replica.demote(node)),
             Command::Reload(checked, slot) => return slot.fill(self.reload(&checked)),
             Command::SetArbiter(arbiter, slot) => return slot.fill(self.set_arbiter(arbiter)),

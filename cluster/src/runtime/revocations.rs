@@ -64,6 +64,14 @@ pub(super) struct Revocations {
 }
 
 impl Revocations {
+    /// A request that was refused has revoked nothing.
+    pub(super) fn note_answer(&mut self, token: u64, answer: &AdminAnswer) {
+        if matches!(answer, AdminAnswer::Refused(why) if !matches!(why, AdminError::TimedOut { .. }))
+        {
+            self.pending.remove(&token);
+        }
+    }
+
     /// Lets revocations use the reserve: the writer that has filled a database must be revocable.
     pub(super) fn of(database: &Database) -> Self {
         database.add_remedies(REVOKED_CLASS, |writes| {
@@ -268,8 +276,8 @@ impl Entry {
         });
         let lost: Vec<NodeId> = lost.map(|(node, _)| *node).collect();
         let shortfall = status.shortfall_without(&lost).filter(|_| !lost.is_empty());
-        if let Some(shortfall) = shortfall.filter(|_| !self.is_forced) {
-            return Err(AdminError::WouldLoseQuorum(shortfall));
+        if let Some(shortfall) = shortfall {
+            return self.is_forced.then_some(()).ok_or(AdminError::WouldLoseQuorum(shortfall));
         }
         let Some(node) = other_of_pair(&status, &lost) else { return Ok(()) };
         demote(shared, node).or_else(|error| if self.is_forced { Ok(()) } else { Err(error) })
@@ -330,7 +338,7 @@ fn demote(shared: &Shared, node: NodeId) -> Result<(), AdminError> {
             let reason = format!("node {node} has not given up its vote, so nothing was revoked");
             return Err(AdminError::NoQuorum { reason });
         }
-        std::thread::sleep(DEMOTE_EVERY);
+        shared.pause(DEMOTE_EVERY);
     }
     Ok(())
 }

@@ -74,24 +74,25 @@ impl Transport {
             Ok(version) => self.welcome(token, hello, version),
             Err(told) => {
                 if (node.0 as usize) < self.links.len() {
-                    let reason = seen_from_here(told, hello);
-                    let link = &mut self.links[node.0 as usize];
-                    let news = !link.up && link.refusal != Some(reason);
-                    if news {
-                        link.refusal = Some(reason);
-                    }
-                    if news && self.stranger_log.allows(self.now) {
-                        warn!(node = node.0, %reason, "refused a connection");
-                    }
-                    if news {
-                        self.events.push_back(LinkEvent::Refused { node, reason, by_us: true });
-                    }
+                    self.note_refusal(node, seen_from_here(told, hello));
                 } else if matches!(told, RejectReason::OtherCluster { .. }) {
                     self.foreign_call = Some((node, self.now));
                 }
                 self.refuse(token, told);
             }
         }
+    }
+
+    /// Tells the log and the status why this node refuses a listed one, if that is news.
+    fn note_refusal(&mut self, node: NodeId, reason: RejectReason) {
+        let link = &mut self.links[node.0 as usize];
+        if link.up || link.refusal.replace(reason) == Some(reason) {
+            return;
+        }
+        if self.stranger_log.allows(self.now) {
+            warn!(node = node.0, %reason, "refused a connection");
+        }
+        self.events.push_back(LinkEvent::Refused { node, reason, by_us: true });
     }
 
     /// Queues a refusal. The connection closes once the refusal is sent.
@@ -206,6 +207,9 @@ impl Transport {
         let known = self.links[route.node.0 as usize].peer;
         if identity.node != route.node || known.is_some_and(|known| known != peer.process()) {
             return self.end(token, &Ended::OtherNode);
+        }
+        if self.is_revoked_node(&self.connections[&token]) {
+            self.note_refusal(route.node, RejectReason::Revoked);
         }
         if let Some(why) = self.distrust(&self.connections[&token]) {
             return self.end(token, &Ended::Distrusted(why));

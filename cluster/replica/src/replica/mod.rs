@@ -22,6 +22,7 @@ mod blank;
 mod calls;
 mod clients;
 mod clocks;
+mod demotion;
 mod engine;
 mod epochs;
 mod evidence;

@@ -8,6 +8,7 @@ use quorate_engine::{Acknowledged, Applier, CommitError, Index, Outcome, Transac
 use quorate_schema::Dictionary;
 
 use super::api::{Output, ReplicaSettings};
+use super::demotion::Demotion;
 use super::engine::Engine;
 use super::founder::HeldBackup;
 use super::holders::Holder;
@@ -120,6 +121,7 @@ pub(crate) struct Node {
     pub(super) awaits_verdict: bool,
     /// See [`Replica::set_revoked`](super::Replica::set_revoked).
     pub(super) is_revoked: bool,
+    pub(super) demotion: Demotion,
     pub(super) pending: Pending,
     /// The newest time given to procedures in the applied log, ms.
     pub(super) logged_time_ms: u64,
@@ -197,6 +199,7 @@ impl Node {
             register: Register::default(),
             awaits_verdict: false,
             is_revoked: false,
+            demotion: Demotion::default(),
             pending: Pending::default(),
             logged_time_ms: 0,
             procedures: Arc::default(),

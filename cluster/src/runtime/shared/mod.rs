@@ -231,6 +231,11 @@ impl Shared {
         self.changed.notify_all();
     }
 
+    /// Waits for this long, or until the listener ends.
+    pub(super) fn pause(&self, length: Duration) {
+        self.changed.wait_until(&mut self.inbox.lock(), Instant::now() + length);
+    }
+
     /// True until a thread runs the listener.
     pub(super) fn is_parked(&self) -> bool {
         matches!(self.inbox.lock().stage, Stage::Parked)

@@ -382,6 +382,7 @@ impl Member {
         self.membership.link_broke(peer);
         self.pairing.link_broke(peer, node.now);
         self.stalls.link_broke(peer);
+        node.demotion.link_broke(peer.node);
         self.reads.link_broke(peer);
         self.leases.link_broke(peer);
         self.everywhere.link_broke(peer, node.now);
@@ -436,7 +437,6 @@ impl Member {
             PeerMessage::Installed { last } => self.image_installed(node, from, last),
             PeerMessage::Leave
             | PeerMessage::Stay(_)
-            | PeerMessage::Demote { .. }
             | PeerMessage::Left { .. }
             | PeerMessage::Removed
             | PeerMessage::Goodbye => self.hear_of_leaving(node, from, &message),
@@ -447,6 +447,7 @@ impl Member {
                 self.asked_to_lead(node, from);
             }
             PeerMessage::Transfer { to } => self.hand_over(node, to),
+            PeerMessage::Demote { node: demoted } => node.demotion.begin(demoted, node.now),
             PeerMessage::Diskless => Self::told_diskless(node, from),
             PeerMessage::Working => self.told_working(node, from),
             PeerMessage::AskApplied { index } => self.applied_asked(node, from, index),

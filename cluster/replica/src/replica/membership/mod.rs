@@ -4,13 +4,11 @@
 //! * `admission` takes a new incarnation in, first as a learner and then with its rank.
 //! * `reconciling` brings the configuration into line with the member list.
 //! * `farewell` lets one node detach, or all nodes stop.
-//! * `demotion` takes the vote of a node that is about to be revoked.
 //! * `guard` refuses a request that would leave no quorum.
 //!
 //! They only propose configurations. The consensus core decides whether one is safe.
 
 mod admission;
-mod demotion;
 mod farewell;
 mod guard;
 mod reconciling;
@@ -26,7 +24,6 @@ use super::view::View;
 use crate::error::ClusterError;
 use crate::event::{ClusterEvent, NodeInfo};
 use admission::{Joiner, tell_outsiders};
-use demotion::Demotion;
 use farewell::Farewell;
 
 pub(super) use admission::has_less_rank;
@@ -39,7 +36,6 @@ pub(crate) struct Membership {
     /// Linked incarnations that asked to be admitted, or to get their rank.
     joiners: BTreeMap<Identity, Joiner>,
     farewell: Farewell,
-    demotion: Demotion,
     /// The configuration changed, so joiners may take their next step.
     is_config_new: bool,
 }
@@ -65,12 +61,7 @@ pub(crate) enum Effect {
 impl Membership {
     /// `stopped` are the members that have stopped or departed in the applied log.
     pub(super) fn new(stopped: Vec<Identity>) -> Self {
-        Self {
-            joiners: BTreeMap::new(),
-            farewell: Farewell::new(stopped),
-            demotion: Demotion::default(),
-            is_config_new: false,
-        }
+        Self { joiners: BTreeMap::new(), farewell: Farewell::new(stopped), is_config_new: false }
     }
 
     /// Handles a peer's message about leaving, and ignores all others.
@@ -86,7 +77,6 @@ impl Membership {
             PeerMessage::Stay(shortfall) => self.told_to_stay(view, from, shortfall, &mut out),
             PeerMessage::Left { entry, term } => self.told_left(view, entry, term, &mut out),
             PeerMessage::Removed => out.extend(self.removed(view)),
-            PeerMessage::Demote { node } => self.demotion.begin(view.node, node),
             PeerMessage::Goodbye => self.farewell.goodbye_from(from),
             _ => {}
         }
@@ -119,7 +109,6 @@ impl Membership {
     pub(super) fn link_broke(&mut self, peer: Identity) {
         self.joiners.remove(&peer);
         self.farewell.link_broke(peer);
-        self.demotion.link_broke(peer.node);
     }
 
     /// Applies a member's stop or departure.

@@ -94,8 +94,7 @@ impl Membership {
             if overtaken(member) || given_up.contains(&member.identity) {
                 return None;
             }
-            let is_demoted = self.demotion.concerns(member.identity.node, node.now);
-            let rank = if member.rank == 0 || is_demoted { 0 } else { rank };
+            let rank = if member.rank == 0 { 0 } else { rank };
             Some(ConfigMember { identity: member.identity, rank })
         };
         let members: Vec<ConfigMember> = current.iter().filter_map(wanted).collect();

@@ -221,13 +221,13 @@ fn has_silent_peer(view: &View<'_>) -> bool {
 }
 
 /// Whether the pair commits only without this peer: its disk stores nothing, or is full while
-/// this node's has room.
+/// this node's has room, or its certificate is about to be revoked.
 pub(super) fn is_stuck_peer(view: &View<'_>, peer: Identity) -> bool {
     let View { node, core, .. } = *view;
     let is_full = |id| node.disk_reserves().any(|(full, _)| full == id);
     let lacks_room = || is_full(peer.node) && !is_full(node.identity().node);
-    core.config().arbiter.is_some()
-        && report_of(node, peer).is_some_and(|report| report.is_stuck || lacks_room())
+    let cannot_store = report_of(node, peer).is_some_and(|report| report.is_stuck || lacks_room());
+    core.config().arbiter.is_some() && (cannot_store || node.demotion.concerns(peer.node, node.now))
 }
 
 /// The other voter, also in a change that gives or takes its rank.

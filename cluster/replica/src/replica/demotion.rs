@@ -1,0 +1,50 @@
+//! A node of a pair loses its vote before its certificate is revoked. Otherwise the revocation
+//! would cut the link between two voters, and the revoked one could win at the arbiter.
+//!
+//! Its peer claims, as beside a node that cannot store. The member list keeps the node's rank, so
+//! it gets its vote back by admission: with a valid certificate, or if no revocation follows.
+
+use quorate_consensus::{NodeId, Ticks};
+use quorate_planted::plant;
+
+use super::Replica;
+use super::message::PeerMessage;
+
+/// How long a node stays without its vote if its link does not end, ms. The revocation has to be
+/// committed within this time.
+const DEMOTED_MS: Ticks = 10_000;
+
+/// The node that is to have no vote, and until when.
+#[derive(Debug, Default)]
+pub(super) struct Demotion(Option<(NodeId, Ticks)>);
+
+impl Demotion {
+    pub(super) fn begin(&mut self, demoted: NodeId, now: Ticks) {
+        self.0 = Some((demoted, now + DEMOTED_MS));
+    }
+
+    pub(super) fn concerns(&self, id: NodeId, now: Ticks) -> bool {
+        self.0.is_some_and(|(demoted, until)| demoted == id && now < until)
+    }
+
+    /// From now on the handshake decides whether the node comes back.
+    pub(super) fn link_broke(&mut self, peer: NodeId) {
+        self.0.take_if(|(demoted, _)| *demoted == peer);
+    }
+}
+
+impl Replica {
+    /// Makes the other node of a pair continue without this one. The caller repeats that until the
+    /// status shows no rank for it. False if a connected node is of a release that cannot do it.
+    pub fn demote(&mut self, demoted: NodeId) -> bool {
+        let node = &mut self.node;
+        if !node.links.keys().all(|id| node.peers.knows_tentative_claims(*id)) {
+            return false;
+        }
+        plant!(node.settings, RevokedNodeKeepsVote, return true);
+        // This node may be a learner beside the pair.
+        node.broadcast(&PeerMessage::Demote { node: demoted });
+        node.demotion.begin(demoted, node.now);
+        true
+    }
+}
