@@ -165,16 +165,21 @@ fn a_tolerant_reader_gets_the_local_copy_while_there_is_no_quorum() {
 
 #[test]
 fn a_tolerant_reader_fails_while_its_node_is_only_behind() {
-    // The node still knows its leader, or it has begun an election.
-    side_by_side([20_000, 1_000], tolerant_readers_behind);
-}
-
-fn tolerant_readers_behind(election_timeout_ms: u64) {
-    let site = Site::start_with(Freshness::Local, |mut params| {
+    fn patient(
+        mut params: quorate_cluster::ClusterParams,
+        election_timeout_ms: u64,
+    ) -> quorate_cluster::ClusterParams {
         (params.election_timeout_ms, params.commit_limit_ms) = (election_timeout_ms, 1_000);
         params.departed_after_ms = 20_000;
         params.with_read_leases(false)
-    });
+    }
+    let knows_its_leader: Tweak = |params| patient(params, 20_000);
+    let begins_an_election: Tweak = |params| patient(params, 1_000);
+    side_by_side([knows_its_leader, begins_an_election], tolerant_readers_behind);
+}
+
+fn tolerant_readers_behind(tweak: Tweak) {
+    let site = Site::start_with(Freshness::Local, tweak);
     let timeout = Duration::from_secs(1);
     let worker = Database::attach(&site.name, AttachOptions::default().with_timeout(timeout));
     let guest = GuestOptions::default().with_timeout(timeout).with_addresses([""; 0]);
