@@ -116,6 +116,8 @@ impl Member {
         }
         while !node.applier.is_lent() && self.end.is_none() {
             let is_lifted = self.lift_barrier(node);
+            // Or a leader that is always busy would never log the end of a dead holder's lease.
+            self.log_leases(node);
             if is_lifted {
                 self.run_calls(node); // or a series of large commits would leave them no moment
             }

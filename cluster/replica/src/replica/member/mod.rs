@@ -431,7 +431,6 @@ impl Member {
             PeerMessage::Image(piece) => self.image_piece(node, from, piece),
             PeerMessage::AskImage { image } => self.image_asked(node, from, image),
             PeerMessage::Received { image, pieces } => {
-                self.excuse(from);
                 self.image_received(node, from, image, pieces);
             }
             PeerMessage::Installed { last } => self.image_installed(node, from, last),

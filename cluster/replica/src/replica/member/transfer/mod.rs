@@ -320,6 +320,7 @@ impl Member {
         image: ImageId,
         pieces: u64,
     ) {
+        self.excuse(from);
         let Some(sending) = self.transfers.sending.get_mut(&from) else { return };
         if sending.id() != image {
             return;
