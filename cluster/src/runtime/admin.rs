@@ -185,6 +185,7 @@ impl Runtime {
 
     /// Passes the replica's answer on.
     pub(super) fn admin_answered(&mut self, token: u64, answer: AdminAnswer) {
+        self.revocations.note_answer(token, &answer);
         if let Some((_, reply)) = self.admin_requests.waiting.remove(&token) {
             self.admin_reply(&reply, answer);
         }

@@ -9,6 +9,7 @@ use quorate_consensus::{Identity, Ticks};
 use super::Runtime;
 use super::admin::AdminReply;
 use super::command::Command;
+use super::ending::EndSlot;
 use super::shared::WaitingCommit;
 use super::waiting::{Client, Key};
 use crate::error::{ClusterError, RejectReason};
@@ -166,11 +167,7 @@ impl Runtime {
             Command::Acknowledge(index, slot) => {
                 Input::Acknowledge { token: self.add_reader(slot), index }
             }
-            Command::End { orderly, slot } => {
-                self.ends.push((orderly, slot));
-                self.checkpoint_before_end(now);
-                if orderly { Input::Stop } else { Input::Detach }
-            }
+            Command::End { orderly, slot } => self.begin_end(now, orderly, slot),
             Command::Verdict { round, allowed } => {
                 if !self.question.answered(round, allowed) {
                     return;
@@ -179,10 +176,7 @@ impl Runtime {
             }
             Command::Admin(request, reply) => return self.admin(now, request, reply),
             Command::Recover(token, asked, found) => return self.recover(now, token, asked, found),
-            Command::AdminDone(token, answer) => {
-                self.revocations.note_answer(token, &answer);
-                return self.admin_answered(token, answer);
-            }
+            Command::AdminDone(token, answer) => return self.admin_answered(token, answer),
             Command::Demote(node, slot) => return slot.fill(self.replica.demote(node)),
             Command::Reload(checked, slot) => return slot.fill(self.reload(&checked)),
             Command::SetArbiter(arbiter, slot) => return slot.fill(self.set_arbiter(arbiter)),
@@ -197,6 +191,12 @@ impl Runtime {
             Command::Abandon => return self.abandon(now),
         };
         self.replica.step(now, input, &mut self.outputs);
+    }
+
+    fn begin_end(&mut self, now: Ticks, orderly: bool, slot: Arc<EndSlot>) -> Input {
+        self.ends.push((orderly, slot));
+        self.checkpoint_before_end(now);
+        if orderly { Input::Stop } else { Input::Detach }
     }
 
     /// The replica, which knows of older guests only through this.

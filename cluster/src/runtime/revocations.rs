@@ -66,8 +66,8 @@ pub(super) struct Revocations {
 impl Revocations {
     /// A request that was refused has revoked nothing.
     pub(super) fn note_answer(&mut self, token: u64, answer: &AdminAnswer) {
-        if matches!(answer, AdminAnswer::Refused(why) if !matches!(why, AdminError::TimedOut { .. }))
-        {
+        let AdminAnswer::Refused(why) = answer else { return };
+        if !matches!(why, AdminError::TimedOut { .. }) {
             self.pending.remove(&token);
         }
     }

@@ -90,6 +90,11 @@ fn statement(client: &str, sql: &str, is_waiting: bool, n: [u64; 9]) -> Statemen
     StatementInfo { client, sql, is_waiting, elapsed_ms: n[0], busy_ms: n[1] }
 }
 
+fn lease(is_held: bool, n: [u64; 9]) -> crate::health::LeaseStatus {
+    let [waits, wait_ms, unleased_reads, stale_reads, ..] = n;
+    crate::health::LeaseStatus { is_held, waits, wait_ms, unleased_reads, stale_reads }
+}
+
 fn health() -> impl Strategy<Value = NodeHealth> {
     let stuck = |(since_unix_ms, reason)| StorageState::Stuck { since_unix_ms, reason };
     let storage = prop_oneof![
@@ -124,13 +129,7 @@ fn health() -> impl Strategy<Value = NodeHealth> {
                     trouble: Some(name.clone()),
                 }),
                 disk_free_bytes: Some(n[3]),
-                lease: (n[0] % 2 == 0).then_some(crate::health::LeaseStatus {
-                    is_held: ready,
-                    waits: n[0],
-                    wait_ms: n[1],
-                    unleased_reads: n[2],
-                    stale_reads: n[3],
-                }),
+                lease: (n[0] % 2 == 0).then(|| lease(ready, n)),
                 certificates: vec![crate::expiry::Expiry::new(ready, n[4], n[5])],
                 stalled: vec![NodeId(1)],
                 statements: 2,
