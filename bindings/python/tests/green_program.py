@@ -76,7 +76,9 @@ def write(db: quorate.Database, times: int = 1) -> None:
 
 def unknown_name(db: quorate.Database) -> None:
     """The guest has lost its node, so the statement waits until it can call the name unknown."""
-    address = db.status()["members"][0]["addr"]
+    status = db.status()
+    assert status is not None
+    address = status["members"][0]["addr"]
     with quorate.visit(address, secret=SECRET, freshness="current", timeout=2 * LIMIT) as guest:
         guest.sql("SELECT * FROM Note")
         db.close()

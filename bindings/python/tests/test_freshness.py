@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 import quorate
-from kit import LIMIT, free_addresses, in_parallel, until
+from kit import LIMIT, free_addresses, in_parallel, until, when
 from quorate import aio, dbapi, exdb
 from quorate._exdb import runtime
 from quorate.status import Lease
@@ -169,7 +169,7 @@ def test_a_backup_warns_unless_a_quorum_confirms_it(
     with LocalCluster(2, SCHEMA) as nodes:
         nodes[1].backup(tmp_path / "confirmed")
         nodes.kill(0)
-        until(lambda: not nodes[1].status()["quorum"])
+        when(nodes[1].status, lambda status: not status["quorum"])
         nodes[1].backup(tmp_path / "unconfirmed")
         until(lambda: "this backup may lack acknowledged commits" in caplog.text)
     assert caplog.text.count("this backup may lack") == 1
