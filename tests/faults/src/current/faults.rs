@@ -13,11 +13,12 @@ const HOLD_MS: (u64, u64) = (550, 700);
 /// A pause that ends at about the same time as the lease, ms.
 const PAUSE_MS: (u64, u64) = (200, 450);
 
-/// The delay of a slow link in each direction. Its node can still renew a lease in time.
+/// The delay of a slow link in each direction. Its node could still renew a lease in time.
 const DELAY: Duration = Duration::from_millis(60);
 
-/// A time in which a slow node ends a read, and which is shorter than its wait for the next lease.
-const WINDOW: Duration = Duration::from_millis(300);
+/// For this long a slow node must stay without a lease. Packets are lost while the relay starts,
+/// and a node that lost its lease only for that reason would get another one sooner.
+const WINDOW: Duration = Duration::from_millis(1_500);
 
 /// A fault by name.
 #[derive(Clone, Copy)]
@@ -136,9 +137,7 @@ fn part_others(stage: &mut Stage, leader: usize) -> Result<()> {
 /// The node must lose its lease and go on reading, while the others commit without waiting for it.
 fn slow(stage: &mut Stage, node: usize) -> Result<()> {
     stage.cluster.delay(node, DELAY)?;
-    // Packets are lost while the relay starts. A lease that ends for that reason proves nothing.
     stage.await_commits(&[node])?;
-    stage.await_leases(&[node])?;
     stage.until("the slow node keeps its lease, or slows the others", |stage| {
         let begun = Instant::now();
         let (reads, commits) = (stage.reads(&[node])?, stage.board.commits()?);
