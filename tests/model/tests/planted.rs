@@ -65,7 +65,7 @@ fn table() -> Vec<Planted> {
         row(Bug::OldWinCounts, &returning, Wrong::LogsDiffer),
         row(Bug::CutLogClaims, &cut, Wrong::LeaderIncomplete),
         row(Bug::LeaverClaims, &leaving, Wrong::LeaderIncomplete),
-        row(Bug::WinTakenOver, &tentative, Wrong::TwoLeaders),
+        row(Bug::WinTakenOver, &tentative, Wrong::LogsDiffer),
         row(Bug::ClaimedInOneStep, &tentative, Wrong::LockedOut),
         row(Bug::TentativeClaimIsFinal, &tentative, Wrong::LockedOut),
         row(Bug::PairLeftInOneStep, &changing, Wrong::LeaderIncomplete),
