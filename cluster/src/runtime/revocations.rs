@@ -335,7 +335,10 @@ fn demote(shared: &Shared, node: NodeId) -> Result<(), AdminError> {
             break;
         }
         if Instant::now() >= deadline {
-            let reason = format!("node {node} has not given up its vote, so nothing was revoked");
+            let reason = format!(
+                "the pair cannot continue without node {node}, because the other node has not won \
+                 at the arbiter. Check its connection to the arbiter, and retry"
+            );
             return Err(AdminError::NoQuorum { reason });
         }
         shared.pause(DEMOTE_EVERY);
