@@ -62,7 +62,8 @@ def test_a_node_loses_its_vote_before_it_is_revoked_and_regains_it(site, is_lead
     name = f"node-{revoked.myid}"
     site.quorate("cert", "revoke", "--node", sound.address, serial(site, name))
     assert commits(site, sound)
-    assert f"alone={sound.myid}@" in box.get("/")[1], "an old copy of the other could still win"
+    # Otherwise an old copy of the revoked node could still win.
+    when(lambda: box.get("/")[1], lambda records: f"alone={sound.myid}@" in records)
     when(lambda: revoked.get("/ready")[0], lambda code: code == 503)
     when(lambda: sound.get("/health")[1], lambda health: "certificate was revoked" in health)
 

@@ -65,6 +65,8 @@ pub enum Bug {
     ClaimedInOneStep,
     /// A node does not take over the tentative claim of the other one.
     TentativeClaimIsFinal,
+    /// A node that a change has left as the only voter does not write that to the register.
+    RecordLeftOpen,
 }
 
 impl Config {

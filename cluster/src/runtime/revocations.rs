@@ -276,8 +276,8 @@ impl Entry {
         });
         let lost: Vec<NodeId> = lost.map(|(node, _)| *node).collect();
         let shortfall = status.shortfall_without(&lost).filter(|_| !lost.is_empty());
-        if let Some(shortfall) = shortfall {
-            return self.is_forced.then_some(()).ok_or(AdminError::WouldLoseQuorum(shortfall));
+        if let Some(shortfall) = shortfall.filter(|_| !self.is_forced) {
+            return Err(AdminError::WouldLoseQuorum(shortfall));
         }
         let Some(node) = other_of_pair(&status, &lost) else { return Ok(()) };
         demote(shared, node).or_else(|error| if self.is_forced { Ok(()) } else { Err(error) })
@@ -336,8 +336,8 @@ fn demote(shared: &Shared, node: NodeId) -> Result<(), AdminError> {
         }
         if Instant::now() >= deadline {
             let reason = format!(
-                "the pair cannot continue without node {node}, because the other node has not won \
-                 at the arbiter. Check its connection to the arbiter, and retry"
+                "node {node} has not given up its vote. Check the connection between the two \
+                 nodes, and retry"
             );
             return Err(AdminError::NoQuorum { reason });
         }

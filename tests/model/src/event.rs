@@ -60,11 +60,13 @@ pub enum Event {
     OldWinIgnored,
     /// A node replaced the tentative claim of the other one.
     ClaimTakenOver,
+    /// A node that a change had left as the only voter asked to write that to the register.
+    RecordClosed,
 }
 
 impl Event {
     /// All of them, in the order of the variants.
-    pub const ALL: [Self; 27] = [
+    pub const ALL: [Self; 28] = [
         Self::LaterLeader,
         Self::EarlyAhead,
         Self::Truncated,
@@ -92,6 +94,7 @@ impl Event {
         Self::ClaimedInReturn,
         Self::OldWinIgnored,
         Self::ClaimTakenOver,
+        Self::RecordClosed,
     ];
 }
 

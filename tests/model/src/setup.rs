@@ -7,8 +7,8 @@ use crate::event::Event;
 use crate::event::Event::{
     Armed, ClaimTakenOver, ClaimedInReturn, Deposed, EarlyAhead, ImageInstalled, JointEntered,
     JointLeft, LaterLeader, LearnerCommits, LeftByRank, LogCut, LostMemory, LostQuorum, LostWrites,
-    OldLifeHeard, OldWinIgnored, ReadReady, Readmitted, SimpleChange, TransferDone, Truncated,
-    WentAlone,
+    OldLifeHeard, OldWinIgnored, ReadReady, Readmitted, RecordClosed, SimpleChange, TransferDone,
+    Truncated, WentAlone,
 };
 
 /// How long a search takes.
@@ -330,6 +330,15 @@ pub const SETUPS: &[Setup] = &[
         crashes: 1,
         tentative: &[0, 1],
         demands: &[WentAlone, ClaimTakenOver, LostWrites],
+        ..Setup::PAIR
+    },
+    Setup {
+        name: "pair demotes",
+        terms: 2,
+        windows: 0,
+        targets: &[Target::Present, Target::Ranks(&[Some(1), Some(0)])],
+        changes: 2,
+        demands: &[WentAlone, JointLeft, RecordClosed, Armed, OldWinIgnored],
         ..Setup::PAIR
     },
     Setup {

@@ -108,6 +108,8 @@ pub enum Planted {
     RevokedNodeClaims,
     /// A node that is about to be revoked keeps its vote.
     RevokedNodeKeepsVote,
+    /// The peer of a revoked node leaves the arbiter's record open.
+    RecordLeftOpen,
     /// `recover` does not ask the arbiter.
     RecoveryBypassesArbiter,
     /// `recover` goes ahead although a node in reach has a quorum or more data.
@@ -124,7 +126,7 @@ pub enum Planted {
 
 impl Planted {
     /// All of them, each with the number of seeds within which it must be found.
-    pub const ALL: [(Planted, u64); 58] = [
+    pub const ALL: [(Planted, u64); 59] = [
         (Planted::EarlyCommitWithoutTerm, 2_000),
         (Planted::EarlyCommitWithoutQuorum, 500),
         (Planted::StaleIncarnation, 500),
@@ -177,6 +179,7 @@ impl Planted {
         (Planted::SlowEntryIsStall, 300),
         (Planted::RevokedNodeClaims, 300),
         (Planted::RevokedNodeKeepsVote, 300),
+        (Planted::RecordLeftOpen, 300),
         (Planted::RecoveryBypassesArbiter, 300),
         (Planted::RecoveryIgnoresEvidence, 300),
         (Planted::CopyOfWinnerLeads, 300),
@@ -202,6 +205,7 @@ impl Planted {
                 | Planted::WinnerNeverHeld
                 | Planted::RecoveryIgnoresEvidence
                 | Planted::CopyOfWinnerLeads
+                | Planted::RecordLeftOpen
         )
     }
 
@@ -246,6 +250,7 @@ impl Planted {
                 | Planted::SlowEntryIsStall
                 | Planted::RevokedNodeClaims
                 | Planted::RevokedNodeKeepsVote
+                | Planted::RecordLeftOpen
                 | Planted::CutLogClaims
                 | Planted::RecoveryBypassesArbiter
                 | Planted::RecoveryIgnoresEvidence

@@ -236,6 +236,7 @@ fn plant(mut settings: ReplicaSettings, bug: Option<Planted>) -> ReplicaSettings
         Some(Planted::ResentOnTimer) => Some(Bug::ResentOnTimer),
         Some(Planted::OldWinCounts) => Some(Bug::OldWinCounts),
         Some(Planted::CutLogClaims) => Some(Bug::CutLogClaims),
+        Some(Planted::RecordLeftOpen) => Some(Bug::RecordLeftOpen),
         Some(Planted::ClaimedInOneStep) => Some(Bug::ClaimedInOneStep),
         Some(Planted::TentativeClaimIsFinal) => Some(Bug::TentativeClaimIsFinal),
         _ => None,

@@ -23,9 +23,12 @@
 //! 2. A win counts only while the node's newest configuration names its generation.
 //! 3. The voters of a pair change only by a claim, or through a joint configuration, which both
 //!    nodes must store. Under it a node claims only if the new voters are no quorum without it, and
-//!    the configuration after it has no arbiter.
+//!    the configuration after it has no arbiter, or a new generation.
 //!
 //! So an operator's change needs no arbiter, and one that is gone for good can be replaced.
+//!
+//! If a change only takes one node's vote, the new generation names the other node as its winner.
+//! That node needs no win, but swaps one in, so that an old copy of its peer has nothing to claim.
 //!
 //! A winner that gives its peer a vote again may claim before that is committed, since no quorum of
 //! the old or the new configuration lacks it. Otherwise a peer that fails while it returns would
@@ -46,7 +49,7 @@ use crate::types::{Arbitration, Body, Config, Content, LogEnd, Member};
 
 impl Core {
     /// What this node should swap into a register that holds `found`: its claim if it `claims` and
-    /// may, or else the record that arms the pair.
+    /// may, or else the record of its committed configuration.
     pub fn swap_for(&self, found: &Arbitration, claims: bool) -> Option<Arbitration> {
         let own = self.config().arbitration().filter(|own| own.register == found.register)?;
         let committed = self.committed_config().1;
@@ -62,13 +65,18 @@ impl Core {
         if claims && is_free && self.may_claim() {
             return Some(Arbitration { winner: me, ..*own });
         }
+        if committed.arbitration() == Some(own) && committed.sole_voter() == me {
+            plant!(self.settings, RecordLeftOpen, return None);
+            return is_older.then_some(*own);
+        }
         (is_older && is_committed).then_some(Arbitration { winner: None, ..*own })
     }
 
     /// As [`Core::swap_for`] for a node that claims, but a win needs this node's mark first.
     pub fn tentative_swap_for(&self, found: &Content) -> Option<Content> {
         let (round, me) = (self.swap_for(&found.round, true)?, Some(self.identity.node));
-        let is_last_step = round.winner.is_none() || found.claimant == me;
+        let is_claim = round.winner.is_some() && self.config().sole_voter().is_none();
+        let is_last_step = !is_claim || found.claimant == me;
         plant!(self.settings, ClaimedInOneStep, is_last_step = true);
         plant!(self.settings, TentativeClaimIsFinal, {
             found.claimant.is_none_or(|it| Some(it) == me).then_some(())?
@@ -171,9 +179,22 @@ impl Core {
         (is_return.then(|| Box::new(next)), false)
     }
 
-    /// The arbiter of the configuration that follows a joint one: only a return keeps it.
-    pub(super) fn arbitration_after(joint: &Config) -> Option<Box<Arbitration>> {
-        joint.arbiter.clone().filter(|_| joint.voters().count() == 1)
+    /// The arbiter of `next`, which follows a joint configuration. A return keeps it. If one node
+    /// of the pair stays as a learner, the other is the winner of a new generation.
+    pub(super) fn arbitration_after(
+        &self,
+        joint: &Config,
+        next: &Config,
+    ) -> Option<Box<Arbitration>> {
+        let own = joint.arbitration()?;
+        if joint.voters().count() == 1 {
+            return joint.arbiter.clone();
+        }
+        let winner = next.sole_voter()?;
+        let pair = Config::of(joint.current.clone()).pair()?;
+        let is_demotion = pair.contains(&winner) && pair.iter().all(|who| next.contains(*who));
+        let generation = self.next_generation();
+        is_demotion.then(|| Box::new(Arbitration { generation, winner: Some(winner), ..*own }))
     }
 
     /// The position of the next entry. No other log has another entry there, and the positions of

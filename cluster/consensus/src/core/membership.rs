@@ -47,8 +47,9 @@ impl Core {
             return;
         }
         if let Some(next) = &config.next {
-            let arbiter = Self::arbitration_after(config);
-            let body = Body::Config(Config { current: next.clone(), next: None, arbiter });
+            let next = Config::of(next.clone());
+            let arbiter = self.arbitration_after(config, &next);
+            let body = Body::Config(Config { arbiter, ..next });
             let (last, _) = self.log.last();
             if last.0 < NUMBER_MAX {
                 self.append(Entry { index: last.next(), term: self.term(), body }, out);

@@ -1,8 +1,9 @@
 //! A node of a pair loses its vote before its certificate is revoked. Otherwise the revocation
 //! would cut the link between two voters, and the revoked one could win at the arbiter.
 //!
-//! Its peer claims, as beside a node that cannot store. The member list keeps the node's rank, so
-//! it gets its vote back by admission: with a valid certificate, or if no revocation follows.
+//! The leader takes the vote by a joint change, which needs no arbiter. The member list keeps the
+//! node's rank, so it gets its vote back by admission: with a valid certificate, or if no
+//! revocation follows.
 
 use quorate_consensus::{NodeId, Ticks};
 use quorate_planted::plant;
@@ -28,13 +29,13 @@ impl Demotion {
     }
 
     /// From now on the handshake decides whether the node comes back.
-    pub(super) fn link_broke(&mut self, peer: NodeId) {
-        self.0.take_if(|(demoted, _)| *demoted == peer);
+    pub(super) fn link_broke(&mut self, ends: [NodeId; 2]) {
+        self.0.take_if(|(demoted, _)| ends.contains(demoted));
     }
 }
 
 impl Replica {
-    /// Makes the other node of a pair continue without this one. The caller repeats that until the
+    /// Asks the leader to take the vote of a node of a pair. The caller repeats that until the
     /// status shows no rank for it. False if a connected node is of a release that cannot do it.
     pub fn demote(&mut self, demoted: NodeId) -> bool {
         let node = &mut self.node;
@@ -42,7 +43,7 @@ impl Replica {
             return false;
         }
         plant!(node.settings, RevokedNodeKeepsVote, return true);
-        // This node may be a learner beside the pair.
+        // Either node may lead, and this one may be a learner beside them.
         node.broadcast(&PeerMessage::Demote { node: demoted });
         node.demotion.begin(demoted, node.now);
         true

@@ -190,8 +190,8 @@ pub enum PeerMessage {
     Lease(LeaseMessage),
     /// The sender's view of its arbiter. Sent only to peers that understand it.
     Pair(PairReport),
-    /// The other node of a pair shall continue without this one, whose certificate is about to be
-    /// revoked. Sent only to peers that understand it.
+    /// The leader shall take the vote of a node whose certificate is about to be revoked. Sent only
+    /// to peers that understand it.
     Demote {
         /// That node, which may be the receiver.
         node: NodeId,

@@ -50,7 +50,11 @@ impl World {
         let own = Some(self.who(place).node);
         let has_read_mark =
             |found: &Content| found.round.register == new.round.register && found.claimant == own;
-        let is_win = new.round.winner.is_some() && new.claimant.is_none();
+        let is_alone = self.nodes[place].core.config().sole_voter().is_some();
+        if is_alone {
+            model.tally.note(Event::RecordClosed);
+        }
+        let is_win = new.round.winner.is_some() && new.claimant.is_none() && !is_alone;
         let knows_marks = model.setup.tentative.contains(&place);
         if is_win && knows_marks && !self.arbiters.contents().iter().any(has_read_mark) {
             self.truth.fail(Wrong::LockedOut);

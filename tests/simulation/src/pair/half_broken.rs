@@ -3,12 +3,17 @@
 use quorate_consensus::{Core, NodeId, Role};
 use quorate_replica::replica::Input;
 
+use super::arbiter::CALL_LIMIT_MS;
+use super::slips::WATCH_MS;
 use super::trials::{Blow, FAILOVER_MS};
 use crate::gray::STALL_MS;
 use crate::world::World;
 
 /// How long the sound node cannot reach the arbiter after a revocation, ms. It would lose a race.
 const DISADVANTAGE_MS: u64 = 1_500;
+
+/// How long the sound node may take to write to the arbiter after a revocation, ms.
+const RECORD_MS: u64 = DISADVANTAGE_MS + CALL_LIMIT_MS + 2 * FAILOVER_MS;
 
 impl World {
     /// One entry takes longer to arrive than a stall may last. The pair must stay as it is.
@@ -27,25 +32,31 @@ impl World {
     }
 
     /// The first voter's certificate is revoked, by a request at either node. The handshake then
-    /// keeps the two apart.
+    /// keeps the two apart, also when the revoked node is restored from an old copy.
     pub(super) fn revoke(&mut self, [revoked, sound]: [usize; 2]) -> Result<(), String> {
         let is_own_request = self.pair_mut().rng.below(2) == 0;
+        let copy = self.has_disk(revoked).then(|| self.machines[revoked].copy());
+        self.cut_from_arbiter(sound, self.now + DISADVANTAGE_MS);
         if is_own_request {
             self.set_revoked(revoked, true);
         } else {
             self.demote(revoked, sound)?;
         }
-        self.cut_from_arbiter(sound, self.now + DISADVANTAGE_MS);
         self.deal(Blow::Cut, [revoked, sound], 0)?;
-        let wait_ms =
-            if is_own_request { DISADVANTAGE_MS + super::arbiter::CALL_LIMIT_MS } else { 0 };
+        let wait_ms = if is_own_request { DISADVANTAGE_MS + CALL_LIMIT_MS } else { 0 };
         self.commit_within(2 * FAILOVER_MS + wait_ms)?;
         if self.winner_first([revoked, sound]) != Some([sound, revoked]) {
             return Err(format!("the revoked node {revoked} goes on: {}", self.describe()));
         }
         self.report.pairs.revocations += 1;
         self.set_revoked(revoked, false);
-        Ok(())
+        let Some(copy) = copy else { return Ok(()) };
+        // A copy from before knows nothing of the revocation, so only the record can stop it.
+        self.run_until(self.now + RECORD_MS, |_| false)?;
+        let is_seen = self.pair_mut().rng.below(2) == 0;
+        self.put_back(revoked, copy, is_seen);
+        self.restart(revoked)?;
+        self.keep_from_leading(revoked, WATCH_MS)
     }
 
     fn demote(&mut self, demoted: usize, asked: usize) -> Result<(), String> {

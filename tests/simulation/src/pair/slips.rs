@@ -12,7 +12,7 @@ use crate::world::World;
 const FORGET_MS: u64 = 20_000;
 
 /// How long an old copy is watched, ms. It waits two seconds for the listed nodes.
-const WATCH_MS: u64 = 4_000;
+pub(super) const WATCH_MS: u64 = 4_000;
 
 impl World {
     /// The winner's log is damaged. Both nodes start again, and neither can lead.

@@ -382,7 +382,7 @@ impl Member {
         self.membership.link_broke(peer);
         self.pairing.link_broke(peer, node.now);
         self.stalls.link_broke(peer);
-        node.demotion.link_broke(peer.node);
+        node.demotion.link_broke([node.identity().node, peer.node]);
         self.reads.link_broke(peer);
         self.leases.link_broke(peer);
         self.everywhere.link_broke(peer, node.now);

@@ -132,7 +132,9 @@ impl Membership {
         let has_caught_up =
             self.joiners.entry(joiner).or_default().catch_up(matched, commit, node.now);
         // A pair would only leave a stuck node behind again.
-        if !has_caught_up || is_stuck_peer(view, joiner) {
+        let is_unwanted =
+            is_stuck_peer(view, joiner) || node.demotion.concerns(joiner.node, node.now);
+        if !has_caught_up || is_unwanted {
             return None;
         }
         let rank = node.member_list.rank(joiner.node).unwrap_or(0);

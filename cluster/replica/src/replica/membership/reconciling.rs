@@ -94,7 +94,8 @@ impl Membership {
             if overtaken(member) || given_up.contains(&member.identity) {
                 return None;
             }
-            let rank = if member.rank == 0 { 0 } else { rank };
+            let is_demoted = node.demotion.concerns(member.identity.node, node.now);
+            let rank = if member.rank == 0 || is_demoted { 0 } else { rank };
             Some(ConfigMember { identity: member.identity, rank })
         };
         let members: Vec<ConfigMember> = current.iter().filter_map(wanted).collect();

@@ -221,13 +221,18 @@ fn has_silent_peer(view: &View<'_>) -> bool {
 }
 
 /// Whether the pair commits only without this peer: its disk stores nothing, or is full while
-/// this node's has room, or its certificate is about to be revoked.
+/// this node's has room.
 pub(super) fn is_stuck_peer(view: &View<'_>, peer: Identity) -> bool {
     let View { node, core, .. } = *view;
     let is_full = |id| node.disk_reserves().any(|(full, _)| full == id);
     let lacks_room = || is_full(peer.node) && !is_full(node.identity().node);
-    let cannot_store = report_of(node, peer).is_some_and(|report| report.is_stuck || lacks_room());
-    core.config().arbiter.is_some() && (cannot_store || node.demotion.concerns(peer.node, node.now))
+    core.config().arbiter.is_some()
+        && report_of(node, peer).is_some_and(|report| report.is_stuck || lacks_room())
+}
+
+/// Whether the only voter is not meant to stay so. Otherwise an operator has ended the pair.
+fn awaits_peer(node: &Node) -> bool {
+    node.member_list.iter().filter(|(_, listed)| listed.rank > 0).count() > 1
 }
 
 /// The other voter, also in a change that gives or takes its rank.
@@ -297,8 +302,7 @@ fn wanted_register(view: &View<'_>) -> Option<Wanted> {
     let config = core.config();
     let logged = config.arbitration();
     if config.sole_voter().is_some() {
-        let awaits_peer = node.member_list.iter().filter(|(_, listed)| listed.rank > 0).count() > 1;
-        return (logged.is_some() && !awaits_peer).then_some(Wanted::NoArbiter);
+        return (logged.is_some() && !awaits_peer(node)).then_some(Wanted::NoArbiter);
     }
     let peer = working_peer(view)?;
     if !node.register.is_set && !peer.is_set {
@@ -355,7 +359,7 @@ fn next_record(view: &View<'_>, claims: bool, has_marked: bool) -> Option<Record
     register.is_write_due(node.now).then_some(Record { claimant: None, ..record })
 }
 
-/// The next step of this node's claim, or else the content that arms the pair.
+/// The next step of this node's claim, or else the content that its configuration calls for.
 fn next_content(
     view: &View<'_>,
     found: &Record,
@@ -363,6 +367,9 @@ fn next_content(
     has_marked: bool,
 ) -> Option<Content> {
     let View { node, core, .. } = *view;
+    if core.config().sole_voter().is_some() && !awaits_peer(node) {
+        return None;
+    }
     if claims && peer(view).is_some_and(|peer| node.peers.knows_tentative_claims(peer.node)) {
         let claimant = found.claimant.filter(|it| has_marked || *it != node.identity().node);
         return core.tentative_swap_for(&Content { round: found.round, claimant });

@@ -9,7 +9,8 @@ use super::super::register::Found;
 use super::super::view::View;
 use super::hold::{Hold, meets_peer};
 use super::{
-    Pairing, could_go_alone, has_silent_peer, is_paired, peer, report_of, winner_elsewhere,
+    Pairing, awaits_peer, could_go_alone, has_silent_peer, is_paired, peer, report_of,
+    winner_elsewhere,
 };
 use crate::health::ArbiterStatus;
 use crate::logging::{info, warn};
@@ -134,7 +135,7 @@ impl Pairing {
     pub(super) fn show(&mut self, view: &View<'_>) {
         let View { node, core, .. } = *view;
         let config = core.config();
-        let alone = config.sole_voter().filter(|_| config.arbiter.is_some());
+        let alone = config.sole_voter().filter(|_| config.arbiter.is_some() && awaits_peer(node));
         let alone = winner_elsewhere(view).or(alone).map(|who| who.node);
         let is_ready = is_covered(view);
         let trouble = trouble(view, alone.is_some() || is_ready);
