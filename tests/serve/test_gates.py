@@ -72,6 +72,16 @@ def test_a_node_loses_its_vote_before_it_is_revoked_and_regains_it(site, is_lead
     await_cover(site)
 
 
+def test_a_forced_revocation_needs_no_arbiter_and_the_record_follows(site):
+    box, (sound, _) = certified_pair(site)
+    box.stop()
+    site.quorate("cert", "revoke", "--force", "--node", sound.address, serial(site, "node-1"))
+    assert commits(site, sound)
+    box.start()
+    box.wait_until_ready()
+    when(lambda: box.get("/")[1], lambda records: f"alone={sound.myid}@" in records)
+
+
 def test_a_node_that_revokes_itself_leaves_the_arbiter_to_its_peer(site):
     box, (revoked, sound) = certified_pair(site)
     site.attempt("cert", "revoke", "--node", revoked.address, serial(site, "node-0"))

@@ -60,7 +60,7 @@ impl Core {
         let is_armed = found.generation == own.generation && found.winner.is_none();
         plant!(self.settings, AnyGenerationClaimed, is_armed = found.winner.is_none());
         plant!(self.settings, WinTakenOver, is_armed = found.generation == own.generation);
-        let is_returning = own.winner == me && found.winner == me;
+        let is_returning = own.winner == me;
         let is_free = is_armed || is_older && (is_committed || is_returning);
         if claims && is_free && self.may_claim() {
             return Some(Arbitration { winner: me, ..*own });

@@ -51,7 +51,7 @@ impl Pairing {
             (Found::Later(_), _) | (_, Some(Hold::Recovered)) => {
                 (!meets_peer(view)).then_some(Hold::Recovered)
             }
-            // A node that became the only voter without a claim does not depend on the arbiter.
+            // A node whose pair an operator has ended does not depend on the arbiter.
             (_, Some(Hold::Unconfirmed)) if node.register.failure.is_some() => {
                 let is_confirmed = peer_links(view).any(|link| is_no_newer(view, link));
                 (!is_confirmed && core.config().arbiter.is_some()).then_some(Hold::Unconfirmed)
