@@ -110,7 +110,9 @@ impl World {
         let arbiter = &self.pair().arbiters[at];
         let copy = Record::parse(&arbiter.copy).ok();
         let (Some(old), Some(new)) = (copy, arbiter.record()) else { return };
-        if old.round.register != new.round.register || old == new || arbiter.is_restored() {
+        // Marks come and go within a round, so no node could miss one.
+        let is_same_round = (old.epoch, old.round) == (new.epoch, new.round);
+        if old.round.register != new.round.register || is_same_round || arbiter.is_restored() {
             return;
         }
         let knows = |slot: &usize| {
