@@ -184,6 +184,11 @@ impl World {
                 self.after(ASK_AGAIN_MS, Event::Recover);
                 return Ok(());
             }
+            // Long jobs have kept the engine for longer than the request waits.
+            AdminAnswer::Refused(AdminError::Busy) if !is_apart => {
+                self.after(ASK_AGAIN_MS, Event::Recover);
+                return Ok(());
+            }
             // A node in reach has a quorum or a newer log.
             AdminAnswer::Refused(AdminError::Invalid { .. }) if !is_apart => {
                 let end = |slot: usize| {

@@ -341,10 +341,9 @@ impl World {
         if let Some(voters) = self.core_at(one).and_then(|core| core.config().pair()) {
             return Ok(Some(voters.map(|voter| voter.node.0 as usize)));
         }
-        // A link that breaks late, or a node that catches up, would get these requests refused.
+        // A link that breaks late would get these requests refused.
         self.run_until(self.pair().troubled_until + FAILOVER_MS, |_| false)?;
         self.become_whole()?;
-        self.run_for(FAILOVER_MS, FAILOVER_MS)?;
         for slot in running {
             let (node, rank) = (NodeId(slot as u32), u32::from(slot <= other));
             self.ask(one, AdminRequest::SetRank { node, rank })?;

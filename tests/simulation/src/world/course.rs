@@ -3,6 +3,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
+use quorate_consensus::Role;
 use quorate_replica::replica::Input;
 
 use super::{Event, World};
@@ -177,6 +178,16 @@ impl World {
             && self.member_list_in_force()
             && self.report.acknowledged > 0
             && whos.into_iter().all(|who| self.history.open(who) == 0)
+            && self.has_leader_heard_all()
+    }
+
+    /// Until then the leader rightly refuses a request that counts on all nodes.
+    fn has_leader_heard_all(&self) -> bool {
+        let cores = || self.nodes.iter().flatten().filter_map(|process| process.replica.core());
+        cores().filter(|core| core.role() == Role::Leader).all(|leader| {
+            let mut followers = cores().filter_map(|core| leader.progress(core.identity()));
+            followers.all(|progress| progress.matched >= leader.commit())
+        })
     }
 
     fn check_end(&mut self) -> Result<(), String> {
