@@ -122,8 +122,9 @@ class ClusterTuning(TypedDict, total=False):
     secret_optional: bool
     """Also admits peers without a secret, while a cluster's first secret is rolled out."""
     max_guests: int
-    read_leases: bool
     """How many guests the node serves at the same time; 16 by default."""
+    read_leases: bool
+    """Whether the node takes a read lease for its current reads; true by default."""
     arbiter: str | TieBreaker | None
     """Lets either node of a pair continue without the other: the address of a ``quorate arbiter``,
     or a tie-breaker."""
