@@ -41,7 +41,7 @@ impl Member {
         }
     }
 
-    pub(in super::super) fn hear_of_leaving(
+    pub(super) fn hear_of_leaving(
         &mut self,
         node: &mut Node,
         from: Identity,
