@@ -241,12 +241,16 @@ mod tests {
     #[test]
     fn sites_stay_apart_under_crashes_images_and_schema_changes() {
         let mut sum = Report::default();
-        for seed in 1..=4 {
+        for seed in 1..=20 {
             let (report, failure) =
                 run(seed, &Options { indexes: true, disks: seed == 1, ..Options::default() });
             assert!(failure.is_none(), "{}", failure.unwrap());
             sum.add(&report);
+            let has_met_all = sum.crashes * sum.images * sum.dictionaries > 0;
+            if seed >= 4 && sum.site_writes > 100 && has_met_all {
+                return;
+            }
         }
-        assert!(sum.site_writes > 100 && sum.crashes * sum.images * sum.dictionaries > 0, "{sum}");
+        panic!("too little has happened: {sum}");
     }
 }
