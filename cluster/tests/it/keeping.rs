@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::support::mini::{Machine, Mini, ready, settings};
-use quorate_cluster::replica::{Input, PeerMessage, Request};
+use quorate_cluster::replica::{Input, PeerMessage, Persist, Request};
 use quorate_cluster::storage::{Past, Storage};
 use quorate_cluster::{AdminAnswer, AdminRequest};
 use quorate_consensus::{Identity, NodeId};
@@ -453,4 +453,28 @@ fn entries_that_found_no_room_do_not_hold_up_a_new_epoch() {
     let token = mini.operate(0, AdminRequest::Recover);
     assert!(matches!(mini.nodes[0].answers.get(&token), Some(AdminAnswer::Recovered(_))));
     assert!(mini.nodes[0].queue.iter().all(|persist| persist.beginning.is_none()), "it is stored");
+}
+
+#[test]
+fn entries_that_a_lost_write_had_replaced_do_not_count_as_committed() {
+    let disks = machines(3);
+    let mut mini = formed(&[1, 1, 1], &disks, true);
+    let (old, others) = depose(&mut mini);
+    // After a restart it submits nothing again, so the replacement stays its last write.
+    mini.nodes[old].storage = None;
+    mini.reboot(settings(old as u32, &[1, 1, 1]), disks[old].open(true, 1));
+    others.iter().for_each(|other| mini.link(old, *other));
+    mini.run(1_000);
+    // An empty write takes the news of the commit to the disk.
+    let mut storage = mini.nodes[old].storage.take().unwrap();
+    let commit = mini.nodes[old].replica.core().unwrap().commit();
+    let (beginning, hard, promiser, entries) = (None, None, None, Vec::new());
+    let news = Persist { sequence: 0, must_wait: true, beginning, hard, entries, commit, promiser };
+    storage.store(&mut [news].into()).unwrap();
+    storage.mark().unwrap();
+    drop(storage);
+    disks[old].log.damage_end(1, &mut Random::for_disk(0)).unwrap();
+    mini.reboot(settings(old as u32, &[1, 1, 1]), disks[old].open(true, 1));
+    mini.run(10);
+    assert!(!mini.nodes[old].knows("stale 0"));
 }
