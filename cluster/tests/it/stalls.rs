@@ -1,8 +1,9 @@
 //! Peers that answer heartbeats and get no entries, and claims that their node never hears of.
 
 use quorate_cluster::NodeId;
-use quorate_cluster::replica::{PeerMessage, Record};
+use quorate_cluster::replica::{Input, PeerMessage, Record};
 use quorate_cluster::wire::{READS_TENTATIVE_CLAIMS, TELLS_PROGRESS};
+use quorate_consensus::Role;
 
 use crate::pairs::{is_covered, mini_pair};
 use crate::support::mini::{Mini, has_entries, others, ranks};
@@ -115,6 +116,28 @@ fn a_leader_whose_entries_reach_nobody_gives_way() {
     mini.run(2 * STALLED_MS);
     let successor = mini.leader().filter(|it| *it != leader).expect("another node leads");
     mini.commit(successor, "after it");
+}
+
+#[test]
+fn a_leader_that_is_elected_again_after_each_break_gives_way_too() {
+    let mut mini = Mini::start(&[1, 1, 1]);
+    let ill = mini.leader().unwrap();
+    // The others cannot stand, so that the same node wins each election.
+    others(ill).into_iter().for_each(|other| mini.step(other, Input::Veto { on: true }));
+    mini.hold(move |from, _, it| from == ill && (has_entries(it) || it.is_question()));
+    mini.submit(ill, "large");
+    let leads = |mini: &Mini| mini.nodes[ill].replica.core().unwrap().role() == Role::Leader;
+    let mut terms = 0;
+    while leads(&mini) {
+        terms += 1;
+        assert!(terms <= STALLED_MS / 500, "it has led for {terms} terms without a commit");
+        others(ill).into_iter().for_each(|other| mini.cut(ill, other));
+        mini.run(10);
+        assert!(!leads(&mini));
+        others(ill).into_iter().for_each(|other| mini.link(ill, other));
+        mini.run(700);
+    }
+    assert!(terms > 1, "one short term is no stall");
 }
 
 #[test]

@@ -27,8 +27,6 @@ const STALL_MS: Ticks = 1_500;
 pub(crate) struct Stalls {
     waits: BTreeMap<Identity, Wait>,
     looked_at: Ticks,
-    /// For how long this node has led without a break.
-    led_ms: Ticks,
     /// Until then this node leaves the lead to others, because its entries did not reach them.
     stands_back_until: Option<Ticks>,
 }
@@ -40,6 +38,8 @@ struct Wait {
     /// The time since its last acknowledgement; `None` while it owes none.
     waited_ms: Option<Ticks>,
     excused_ms: Ticks,
+    /// The part of the wait in which this node has led, in whichever term.
+    led_ms: Ticks,
 }
 
 impl Stalls {
@@ -48,7 +48,6 @@ impl Stalls {
         // Ticks come with each heartbeat, so a longer gap is a pause of this process.
         let most_ms = 2 * node.settings.core.heartbeat_interval.max(super::member::ROUND_MS);
         let passed_ms = (node.now - std::mem::replace(&mut self.looked_at, node.now)).min(most_ms);
-        self.led_ms = if core.role() == Role::Leader { self.led_ms + passed_ms } else { 0 };
         let mut peers = core.config().identities();
         peers.retain(|peer| *peer != core.identity() && !follows(core));
         self.waits.retain(|peer, _| peers.contains(peer));
@@ -93,7 +92,8 @@ impl Stalls {
 
     /// The wait for a slow election must not count against a follower that is about to answer.
     fn is_stalled_follower(&self, node: &Node, core: &Core, peer: Identity) -> bool {
-        self.led_ms >= STALL_MS && core.role() == Role::Leader && self.is_stalled(node, core, peer)
+        let had_time = self.waits.get(&peer).is_some_and(|wait| wait.led_ms >= STALL_MS);
+        had_time && core.role() == Role::Leader && self.is_stalled(node, core, peer)
     }
 
     /// Whether this node leads, its entries reach no quorum, and the others are one without it.
@@ -117,8 +117,9 @@ impl Wait {
         };
         let awaits_image = progress.is_some_and(|it| it.needs_image) && node.applier.is_lent();
         if held > self.held || !is_owed || awaits_image {
-            (self.waited_ms, self.excused_ms) = (is_owed.then_some(0), 0);
+            *self = Wait { waited_ms: is_owed.then_some(0), ..Wait::default() };
         } else {
+            self.led_ms += if core.role() == Role::Leader { passed_ms } else { 0 };
             self.waited_ms = Some(self.waited_ms.map_or(0, |waited_ms| waited_ms + passed_ms));
         }
         self.held = held;
