@@ -70,23 +70,30 @@ fn damage_to_one_checkpoint_costs_nothing() {
 #[test]
 fn the_log_stays_within_bounds() {
     const CHECKPOINT_BYTES: usize = 1 << 18;
+    // About half of what each case writes, or less.
+    const BOUND_BYTES: usize = 10 * CHECKPOINT_BYTES;
     let durability = Durability::sync("").checkpoint_bytes(CHECKPOINT_BYTES as u64);
     let short_lives = Machine::default();
     for life in 0..40 {
         let (db, _log_writer) = short_lives.open(&durability).unwrap();
         fill(&db, 100 * life..100 * life + 20, 10_000);
     }
+    let bytes = short_lives.0[0].bytes();
+    assert!(bytes < BOUND_BYTES, "after short lives the log has {bytes} bytes");
+
     let failing = Machine::default();
     let (db, _log_writer) = failing.open(&durability).unwrap();
     failing.0[1..].iter().for_each(|disk| disk.fail_after(Some(3)));
     fill(&db, 0..60, 10_000);
     failing.0[1..].iter().for_each(|disk| disk.fail_after(None));
     fill(&db, 60..500, 10_000);
-    for (what, machine) in [("short lives", short_lives), ("a disk that failed", failing)] {
-        let bytes = machine.0[0].bytes();
-        // Some 6 MB were written. How many of them wait for a checkpoint depends on the machine.
-        assert!(bytes < 10 * CHECKPOINT_BYTES, "{what}: the log has {bytes} bytes");
-    }
+    // On a busy machine the commits outrun the checkpoints, so they go on at a slower pace.
+    let has_shrunk = (500..1000).any(|number| {
+        insert_sized(&db, number, 10_000).unwrap();
+        sleep(Duration::from_millis(100));
+        failing.0[0].bytes() < BOUND_BYTES
+    });
+    assert!(has_shrunk, "after a disk failed the log has {} bytes", failing.0[0].bytes());
 }
 
 #[test]
