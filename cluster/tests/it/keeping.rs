@@ -478,3 +478,20 @@ fn entries_that_a_lost_write_had_replaced_do_not_count_as_committed() {
     mini.run(10);
     assert!(!mini.nodes[old].knows("stale 0"));
 }
+
+#[test]
+fn a_lost_write_that_replaced_nothing_leaves_the_commit_index_alone() {
+    let disks = machines(3);
+    let mut mini = formed(&[1, 1, 1], &disks, true);
+    for name in ["kept", "carries the news of that commit"] {
+        mini.commit(mini.leader().unwrap(), name);
+    }
+    // The last write of the others is then the first entry of a new term.
+    let node = depose(&mut mini).1[0];
+    mini.nodes[node].storage.take().unwrap().mark().unwrap();
+    (0..3).filter(|other| *other != node).for_each(|other| mini.cut(node, other));
+    disks[node].log.damage_end(1, &mut Random::for_disk(0)).unwrap();
+    mini.reboot(settings(node as u32, &[1, 1, 1]), disks[node].open(true, 1));
+    mini.run(10);
+    assert!(mini.nodes[node].knows("kept"));
+}

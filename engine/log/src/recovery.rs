@@ -46,6 +46,8 @@ pub struct Recovered {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LostWrite {
+    /// The log index of its first entry. If the log has entries from there on, it replaced them.
+    pub first: u64,
     /// The log index of its last entry.
     pub last: u64,
     /// The term of that entry, unless the header does not give it.
@@ -271,6 +273,7 @@ pub(crate) fn recover(
         || !marks.has_end && ends_in_broken_header(key, files, &chain, marks);
     chain.synced = synced.min(newest);
     chain.lost = broken.filter(|_| was_cut).map(|header| LostWrite {
+        first: header.first,
         last: header.first + u64::from(header.entries) - 1,
         last_term: (header.last_term > 0).then_some(header.last_term.into()),
         was_synced: is_last_write,

@@ -66,8 +66,9 @@ impl Storage {
         }
         let cut_from = recovered.was_cut.then(|| end_before_cut(recovered.lost));
         // The lost write may have replaced entries. Those are back then, and were never committed.
-        if recovered.was_cut && last_term(&log)?.is_some_and(|term| term < life.hard.term) {
-            life.commit = EntryIndex(0);
+        // A write without a whole header is cut only if it is newer than the stored commit index.
+        if let Some(lost) = recovered.lost {
+            life.commit = life.commit.min(EntryIndex(lost.first.saturating_sub(1)));
         }
         let storage = Storage { cut_from, ..Storage::new((log, disk), slots, params, Some(life)) };
         if recovered.lost.is_some_and(|lost| lost.was_synced) && storage.may_decide_alone()? {
@@ -353,12 +354,6 @@ fn log_params(params: &StorageParams) -> Params {
 fn end_before_cut(lost: Option<LostWrite>) -> LogEnd {
     let term = lost.and_then(|lost| lost.last_term).unwrap_or(u64::MAX);
     (Term(term), lost.map_or(EntryIndex::UNKNOWN, |lost| EntryIndex(lost.last)))
-}
-
-fn last_term(log: &Log) -> Result<Option<Term>, LogError> {
-    let (first, end) = log.range();
-    let last = (first < end).then(|| log.entries(end - 1).next()).flatten().transpose()?;
-    Ok(last.map(|(_, term, _)| Term(term)))
 }
 
 /// True if there is a checkpoint from which the log goes on.
