@@ -138,6 +138,28 @@ fn a_leader_that_is_elected_again_after_each_break_gives_way_too() {
         mini.run(700);
     }
     assert!(terms > 1, "one short term is no stall");
+
+    // Its next term gives the followers time again, even distant ones.
+    mini.release();
+    mini.delay_ms = 40;
+    mini.run_until("it commits", |mini| mini.leader() == Some(ill));
+}
+
+#[test]
+fn one_break_during_a_long_entry_does_not_make_the_leader_give_way() {
+    let mut mini = Mini::start(&[1, 1, 1]);
+    let leader = hold_entry(&mut mini);
+    let sender = mini.nodes[leader].identity;
+    others(leader).into_iter().for_each(|other| mini.step(other, Input::Veto { on: true }));
+    for _ in 0..2 * STALLED_MS / 500 {
+        others(leader).into_iter().for_each(|it| mini.nodes[it].replica.note_arriving(sender));
+        mini.run(500);
+    }
+    others(leader).into_iter().for_each(|other| mini.cut(leader, other));
+    mini.run(10);
+    others(leader).into_iter().for_each(|other| mini.link(leader, other));
+    mini.run(700);
+    assert_eq!(mini.nodes[leader].replica.core().unwrap().role(), Role::Leader);
 }
 
 #[test]

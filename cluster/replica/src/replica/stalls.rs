@@ -27,6 +27,8 @@ const STALL_MS: Ticks = 1_500;
 pub(crate) struct Stalls {
     waits: BTreeMap<Identity, Wait>,
     looked_at: Ticks,
+    /// For how long this node has led without a break.
+    led_ms: Ticks,
     /// Until then this node leaves the lead to others, because its entries did not reach them.
     stands_back_until: Option<Ticks>,
 }
@@ -38,7 +40,7 @@ struct Wait {
     /// The time since its last acknowledgement; `None` while it owes none.
     waited_ms: Option<Ticks>,
     excused_ms: Ticks,
-    /// The part of the wait in which this node has led, in whichever term.
+    /// For how long this node has led, in whichever terms, since the wait began or was excused.
     led_ms: Ticks,
 }
 
@@ -48,6 +50,7 @@ impl Stalls {
         // Ticks come with each heartbeat, so a longer gap is a pause of this process.
         let most_ms = 2 * node.settings.core.heartbeat_interval.max(super::member::ROUND_MS);
         let passed_ms = (node.now - std::mem::replace(&mut self.looked_at, node.now)).min(most_ms);
+        self.led_ms = if core.role() == Role::Leader { self.led_ms + passed_ms } else { 0 };
         let mut peers = core.config().identities();
         peers.retain(|peer| *peer != core.identity() && !follows(core));
         self.waits.retain(|peer, _| peers.contains(peer));
@@ -59,6 +62,8 @@ impl Stalls {
         self.stands_back_until.take_if(|until| node.now >= *until || follows(core));
         if self.is_in_the_way(node, core) {
             self.stands_back_until = Some(node.now + 2 * limit_ms(core));
+            // Its next term is a new try, which the followers need time to answer.
+            self.waits.values_mut().for_each(|wait| wait.led_ms = 0);
         }
         was_standing_back != self.stands_back()
     }
@@ -68,7 +73,9 @@ impl Stalls {
     }
 
     pub(super) fn excuse(&mut self, peer: Identity) {
-        self.waits.entry(peer).and_modify(|wait| wait.excused_ms = wait.waited_ms.unwrap_or(0));
+        if let Some(wait) = self.waits.get_mut(&peer) {
+            (wait.excused_ms, wait.led_ms) = (wait.waited_ms.unwrap_or(0), 0);
+        }
     }
 
     pub(super) fn link_broke(&mut self, peer: Identity) {
@@ -92,8 +99,8 @@ impl Stalls {
 
     /// The wait for a slow election must not count against a follower that is about to answer.
     fn is_stalled_follower(&self, node: &Node, core: &Core, peer: Identity) -> bool {
-        let had_time = self.waits.get(&peer).is_some_and(|wait| wait.led_ms >= STALL_MS);
-        had_time && core.role() == Role::Leader && self.is_stalled(node, core, peer)
+        let led_ms = self.waits.get(&peer).map_or(0, |wait| wait.led_ms).max(self.led_ms);
+        led_ms >= STALL_MS && core.role() == Role::Leader && self.is_stalled(node, core, peer)
     }
 
     /// Whether this node leads, its entries reach no quorum, and the others are one without it.
