@@ -51,6 +51,8 @@ pub(crate) struct History {
     /// The transactions with an unknown outcome.
     undecided: BTreeSet<TransactionId>,
     numbers: BTreeMap<(u64, u64), u64>,
+    /// The operations that may wait for a failed node, although a quorum commits.
+    pub(crate) slow: BTreeSet<OperationId>,
     /// For operations from before the cluster's epoch, or from another epoch: whether they are in
     /// the database. Any earlier answer about them no longer counts.
     decided: BTreeMap<OperationId, bool>,
@@ -122,6 +124,7 @@ impl History {
         *number += 1;
         let id = (who.0, who.1, *number);
         self.opened(id, call);
+        self.slow.insert(id);
         if stranded {
             self.decided.insert(id, false);
         }
@@ -247,6 +250,12 @@ impl History {
     pub(crate) fn open(&self, who: (u64, u64)) -> usize {
         let range = (who.0, who.1, 0)..=(who.0, who.1, u64::MAX);
         self.operations.range(range).filter(|(_, fate)| **fate == Fate::Open).count()
+    }
+
+    /// How many of those are slow.
+    pub(crate) fn open_and_slow(&self, who: (u64, u64)) -> usize {
+        let slow = self.slow.range((who.0, who.1, 0)..=(who.0, who.1, u64::MAX));
+        slow.filter(|id| self.operations.get(id) == Some(&Fate::Open)).count()
     }
 
     /// Compares a node's final state with the answers.

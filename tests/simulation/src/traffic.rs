@@ -60,8 +60,10 @@ impl World {
         let connection = &mut process.connection;
         let take = || path.take();
         match self.history.begin(&mut self.rng, &self.mix, (who, stranded), connection, take)? {
-            Some((_, submission)) => {
-                let everywhere = submission.id.sequence % EVERYWHERE_EACH == 0;
+            Some((id, submission)) => {
+                let everywhere =
+                    submission.id.sequence % EVERYWHERE_EACH == 0 && self.may_wait_for_all(who);
+                self.history.slow.extend(everywhere.then_some(id));
                 let acknowledge =
                     if everywhere { Acknowledge::AllLive } else { Acknowledge::Quorum };
                 let options = CommitOptions::default().acknowledge(acknowledge);
@@ -77,6 +79,11 @@ impl World {
     /// even then, so calls leave them one place.
     fn may_call(&self, who: (u64, u64)) -> bool {
         !self.is_on_trial() || self.history.open(who) + 1 < OPEN_MAX
+    }
+
+    /// A commit with `AllLive` waits for a paused node, so it must not close that place either.
+    fn may_wait_for_all(&self, who: (u64, u64)) -> bool {
+        !self.is_on_trial() || self.history.open_and_slow(who) + 1 < OPEN_MAX
     }
 
     /// In liveness mode clients of the core must keep committing, despite all faults elsewhere.
