@@ -39,7 +39,7 @@ def test_a_failing_backup_is_a_problem_on_all_nodes_until_one_is_written(site: S
     restart(last, *TIMER, "disk/backups")
     await_problem(site, "backup", "node 2 did not write its last scheduled backup")
     assert not passes_check(site)
-    assert metric(last, 'problems{kind="backup"}') == 1
+    until(lambda: metric(last, 'problems{kind="backup"}') == 1)
     assert "Check that backup_folder" in last.get("/health")[1]
     (site.folder / "disk").unlink()
     until(lambda: passes_check(site))
