@@ -199,7 +199,7 @@ pub use quorate_cluster::{ConnectionSlot, OwnerSlots, SlotError, SlotRequest, Sl
 #[doc(hidden)]
 pub use quorate_cluster::{LOCK_SERVICE, LeaderLock, LockError, LockHolder, LockStatus};
 #[doc(hidden)]
-pub use quorate_cluster::{NodePosition, StatementInfo, arbiter};
+pub use quorate_cluster::{NodePosition, NodeSchema, StatementInfo, arbiter};
 #[doc(hidden)]
 pub use quorate_engine::{Remedy, Written, message, released_texts};
 #[doc(hidden)]

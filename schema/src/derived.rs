@@ -1,4 +1,5 @@
-//! Indexes whose keys are derived from values: `nocase`, by element, `prefix` and `spatial`.
+//! Indexes whose keys are derived from values: `nocase`, by element, `prefix`, `spatial`, and
+//! those with a `decimal`.
 //!
 //! [`IndexDef`] is exhaustive, so the dictionary keeps these properties beside it, by its id.
 //! Unlike clustering they belong to the data: the stored text and `==` have them.
@@ -57,6 +58,18 @@ fn has_bit(bits: u16, at: usize) -> bool {
 pub(crate) struct Recipe {
     pub(crate) derivation: Derivation,
     pub(crate) method: Method,
+    /// A bit for each part that is a `decimal`. The fields declare that, and not the index.
+    decimals: u16,
+}
+
+impl Recipe {
+    pub(crate) fn has_decimals(&self) -> bool {
+        self.decimals != 0
+    }
+
+    pub(crate) fn is_decimal(&self, part: usize) -> bool {
+        has_bit(self.decimals, part)
+    }
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -85,27 +98,30 @@ struct Needs {
 impl Dictionary {
     /// Takes the checked derivation of each index, in the order of their ids.
     pub(crate) fn derive(&mut self, derivations: &[Derivation]) {
-        if derivations.iter().all(|it| *it == Derivation::default()) {
+        let indexes = self.classes.iter().flat_map(|class| &class.indexes);
+        let decimals: Vec<u16> = indexes.map(|index| self.decimal_parts(index)).collect();
+        let has_decimals = decimals.iter().any(|parts| *parts != 0);
+        if !has_decimals && derivations.iter().all(|it| *it == Derivation::default()) {
             return;
         }
         let mut by_index = vec![None; derivations.len()];
         let mut by_class = vec![Needs::default(); self.classes.len()];
         for index in self.classes.iter().flat_map(|class| &class.indexes) {
             let (derivation, class) = (derivations[index.id.0 as usize], index.class.0 as usize);
-            let layout = &mut self.layouts[class];
+            let (layout, decimals) = (&mut self.layouts[class], decimals[index.id.0 as usize]);
             let method = match derivation.form {
                 IndexForm::Spatial => Method::Spatial(Plot::new(layout, index)),
                 IndexForm::Prefix => {
                     Network::new(layout, index).map_or(Method::Parts, Method::Masked)
                 }
                 IndexForm::Values if derivation.elements != 0 => Method::Elements,
-                IndexForm::Values if derivation.nocase != 0 => Method::Parts,
+                IndexForm::Values if derivation.nocase != 0 || decimals != 0 => Method::Parts,
                 IndexForm::Values => continue,
             };
             layout.plain_class = ClassId(u32::MAX);
             by_class[class].has_elements |= method == Method::Elements;
             by_class[class].checks_keys |= method != Method::Parts;
-            by_index[index.id.0 as usize] = Some(Recipe { derivation, method });
+            by_index[index.id.0 as usize] = Some(Recipe { derivation, method, decimals });
         }
         self.recipes = Recipes { by_index, by_class };
     }
@@ -127,7 +143,7 @@ impl Dictionary {
     }
 
     /// True if `index` has one key for each record, and keys compare as the values do: it is a
-    /// `tree` or `hash` without `nocase` and without a vector.
+    /// `tree` or `hash` without `nocase`, a vector or a `decimal`.
     #[inline]
     pub fn is_plain(&self, index: &IndexDef) -> bool {
         self.recipe(index).is_none()

@@ -12,6 +12,7 @@
 //! * a replicated class refers to no local one.
 
 use crate::change::past::Past;
+use crate::change::users::User;
 use crate::class_names::ClassNames;
 use crate::clustering::Clustering;
 use crate::ddl::spelled;
@@ -60,6 +61,7 @@ pub struct Dictionary {
     pub(crate) rules: Vec<Rules>,
     pub(crate) recipes: Recipes,
     pub(crate) suffixed: Suffixed,
+    pub(crate) user: User,
 }
 
 /// One class: the fields of its records, and its indexes.
@@ -248,6 +250,7 @@ impl Dictionary {
             rules: Vec::new(),
             recipes: Recipes::default(),
             suffixed: Suffixed::default(),
+            user: User::default(),
         }
     }
 

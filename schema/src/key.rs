@@ -327,6 +327,11 @@ impl Dictionary {
             return Err(ValueError::WrongLength { place: site.path(), expected, got });
         };
         let (ty, nullable) = self.part_type(index, part);
+        if self.recipe(index).is_some_and(|it| it.is_decimal(leading.len())) {
+            let problem =
+                "a decimal cannot be searched by its first digits. Use a range".to_owned();
+            return Err(ValueError::WrongSearch { place: site.path(), problem });
+        }
         if !matches!(ty, Type::Char(_) | Type::String) {
             let got = Value::Text(prefix.to_owned());
             return Err(site.wrong_type(ty.display(self), &got));
@@ -361,8 +366,11 @@ impl Dictionary {
             let mut rest = bytes[offset..].to_vec();
             complement_if(part.descending, &mut rest);
             let mut reader = Reader::new(&rest);
-            let value = take_part(self, nullable, ty, &mut reader)
-                .map_err(|error| Malformed { offset: offset + error.offset, ..error })?;
+            let value = match self.recipe(index).is_some_and(|it| it.is_decimal(values.len())) {
+                true => take_decimal(nullable, &mut reader),
+                false => take_part(self, nullable, ty, &mut reader),
+            };
+            let value = value.map_err(|it| Malformed { offset: offset + it.offset, ..it })?;
             if self.is_nocase(index, values.len())
                 && matches!(&value, Value::Text(text) if fold_case(text) != *text)
             {
@@ -506,6 +514,13 @@ fn take_null(reader: &mut Reader<'_>) -> Result<bool, Malformed> {
         mark @ (NULL | NOT_NULL) => Ok(mark == NULL),
         _ => Err(reader.malformed("a null mark that is neither 0 nor 1")),
     }
+}
+
+fn take_decimal(nullable: bool, reader: &mut Reader<'_>) -> Result<Value, Malformed> {
+    if nullable && take_null(reader)? {
+        return Ok(Value::Null);
+    }
+    crate::decimal::take_key(reader.u8()?, reader).map(Value::Text)
 }
 
 fn take_part(

@@ -21,6 +21,7 @@ mod class_names;
 mod clustering;
 mod convert;
 mod ddl;
+mod decimal;
 mod derived;
 mod dictionary;
 mod error;
@@ -31,14 +32,18 @@ mod now;
 mod plane;
 mod record;
 mod suffix;
+mod text_type;
 pub mod typed;
 mod value;
 
 pub use bytes::Malformed;
+#[doc(hidden)]
+pub use change::applied::{LeftOut, SchemaPlan};
 pub use change::diff::{Effect, SchemaChange, SchemaDiff};
 pub use change::editor::{EditError, Editor, NewIndex};
 pub use change::evolution::ClassEvolution;
 pub use ddl::{MAX_DDL_BYTES, SchemaError, SchemaErrors, is_name_char};
+pub use decimal::{MAX_DECIMAL_DIGITS, compare_decimals};
 pub use derived::{IndexForm, MAX_INDEXED_ELEMENTS};
 pub use dictionary::{
     ClassDef, ClassId, Dictionary, EnumDef, EnumId, EventDef, EventKind, FieldDef, FieldId,
@@ -62,5 +67,6 @@ pub use record::read::RecordRef;
 pub use record::slim::Splice;
 #[doc(hidden)]
 pub use record::{offsets::Offsets, part::Part};
+pub use text_type::TextType;
 pub use typed::{Class, DictionaryBuilder, Ref, View};
 pub use value::{Reference, Value};

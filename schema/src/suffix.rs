@@ -62,7 +62,7 @@ impl Dictionary {
             _ => false,
         });
         if index.kind != IndexKind::Tree || index.unique || !self.is_plain(index) {
-            Some("`then` needs a `tree` without `unique`, `nocase` or a vector")
+            Some("`then` needs a `tree` without `unique`, `nocase`, a vector or a `decimal`")
         } else if index.parts.iter().any(is_it) {
             Some("the field after `then` is already in the key")
         } else if !is_key {

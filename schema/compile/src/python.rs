@@ -5,7 +5,9 @@
 
 use std::collections::HashSet;
 
-use quorate_schema::{ClassDef, Dictionary, FieldDef, IndexDef, IndexForm, IndexKind, Type};
+use quorate_schema::{
+    ClassDef, Dictionary, FieldDef, IndexDef, IndexForm, IndexKind, TextType, Type,
+};
 
 use crate::literals::BANNER;
 use crate::names::Names;
@@ -26,9 +28,11 @@ import collections.abc as _abc
 import dataclasses as _dataclasses
 import datetime as _datetime
 import typing as _typing
-
-import quorate as _quorate
 ";
+
+const IMPORTS_OF_TEXT_TYPES: &str = "import decimal as _decimal\nimport uuid as _uuid\n";
+
+type Field<'d> = (&'d FieldDef, Option<TextType>);
 
 struct Writer<'d> {
     dictionary: &'d Dictionary,
@@ -40,7 +44,12 @@ struct Writer<'d> {
 }
 
 pub(crate) fn files(dictionary: &Dictionary, text: &str, names: &mut Names) -> Vec<File> {
-    let mut out = format!("{}{IMPORTS}\nSCHEMA = (\n", BANNER.replace("//", "#"));
+    // Only where they are used, so that the modules of other schemas stay as they were.
+    let more = if dictionary.has_text_types() { IMPORTS_OF_TEXT_TYPES } else { "" };
+    let mut out = format!(
+        "{}{IMPORTS}{more}\nimport quorate as _quorate\n\nSCHEMA = (\n",
+        BANNER.replace("//", "#")
+    );
     text.split_inclusive('\n').for_each(|line| put!(out, "    {}", string(line)));
     out += ")\n";
     let (mut types, mut members) = (HashSet::new(), HashSet::new());
@@ -53,7 +62,8 @@ pub(crate) fn files(dictionary: &Dictionary, text: &str, names: &mut Names) -> V
     }
     let mut writer = Writer { dictionary, names, types, members, out };
     for declared in typed::structs(dictionary) {
-        writer.begin(&declared.name, declared.fields.iter().filter(|it| !it.is_placeholder()));
+        let fields = declared.fields.iter().filter(|it| !it.is_placeholder());
+        writer.begin(&declared.name, fields.map(|it| (it, None)));
     }
     dictionary.live_classes().for_each(|class| writer.class(class));
     vec![File { name: format!("{}_schema.py", dictionary.name()), text: writer.out }]
@@ -88,13 +98,13 @@ impl<'d> Writer<'d> {
         self.names.refuse(place, &format!("{fault}. Rename it, and keep existing data with `was`"));
     }
 
-    fn begin(&mut self, name: &str, fields: impl Iterator<Item = &'d FieldDef>) {
+    fn begin(&mut self, name: &str, fields: impl Iterator<Item = Field<'d>>) {
         self.check(name, Place::Type(name));
         put!(self.out, "\n\n@_dataclasses.dataclass(kw_only=True)\nclass {name}:");
         let start = self.out.len();
-        for field in fields {
+        for (field, text_type) in fields {
             self.check(&field.name, Place::Member(name, &field.name));
-            let hint = self.hint(&field.ty, field.accepts_null());
+            let hint = self.field_hint(&field.ty, text_type, field.accepts_null());
             put!(self.out, "    {}: {hint} = _quorate.DEFAULT", field.name);
         }
         if self.out.len() == start {
@@ -104,7 +114,8 @@ impl<'d> Writer<'d> {
 
     fn class(&mut self, class: &'d ClassDef) {
         let dictionary = self.dictionary;
-        self.begin(&class.name, dictionary.shown_fields(class).map(|(_, field)| field));
+        let fields = dictionary.shown_fields(class);
+        self.begin(&class.name, fields.map(|(id, it)| (it, dictionary.text_type(class.id, id))));
         let has_keys = |index: &&IndexDef| {
             dictionary.index_form(index) == IndexForm::Values
                 && !dictionary.is_hidden(class, index.parts[0].path[0])
@@ -128,7 +139,8 @@ impl<'d> Writer<'d> {
         let (mut types, mut arguments) = (Vec::new(), Vec::new());
         for part in &index.parts {
             let (ty, is_nullable) = self.dictionary.part_type(index, part);
-            types.push(self.hint(ty, is_nullable));
+            let text_type = self.dictionary.text_type(class.id, part.path[0]);
+            types.push(self.field_hint(ty, text_type, is_nullable));
             let (mut fields, mut names) = (&class.fields, Vec::new());
             for step in &part.path {
                 let field = &fields[step.0 as usize];
@@ -151,6 +163,16 @@ impl<'d> Writer<'d> {
         };
         // As text, since it may name a class that comes later.
         format!("_quorate.Index[{}]({})", string(&key), arguments.join(", "))
+    }
+
+    fn field_hint(&self, ty: &Type, text_type: Option<TextType>, is_nullable: bool) -> String {
+        let (class, word) = match text_type {
+            Some(it @ TextType::Uuid) => ("_uuid.UUID", it.word()),
+            Some(it @ TextType::Decimal) => ("_decimal.Decimal", it.word()),
+            _ => return self.hint(ty, is_nullable),
+        };
+        let or_none = if is_nullable { " | None" } else { "" };
+        format!("_typing.Annotated[{class}, \"{word}\"]{or_none}")
     }
 
     fn hint(&self, ty: &Type, is_nullable: bool) -> String {

@@ -17,14 +17,25 @@ impl Dictionary {
     /// the text too long.
     #[doc(hidden)]
     pub fn changed_to(&self, to: &Dictionary, stamp: u64) -> Option<Dictionary> {
+        self.marked(to, stamp, false)
+    }
+
+    /// `schema apply` also marks what it renames as kept, so that applications keep their names.
+    pub(super) fn marked(&self, to: &Dictionary, stamp: u64, is_applied: bool) -> Option<Self> {
         let data = self.as_stored();
         let words = to.in_words_of(&data);
         let words = Dictionary::clone(&words).with_suffixes_of(&data, &words);
+        let renamed = if is_applied { data.renamed_in(&words) } else { Vec::new() };
+        let renamed: Vec<_> = renamed.into_iter().filter_map(|it| data.label_key(it)).collect();
         let mut editor = words.edit();
         let schema = &mut editor.schema;
         for (class, written) in words.classes.iter().zip(&mut schema.classes) {
             let before = data.namesake(class);
             let mut events = marked_events(class, before);
+            for (_, member) in renamed.iter().filter(|(owner, _)| *owner == class.name) {
+                let mark = Mark::Kept(member).event();
+                events.extend((!events.contains(&mark)).then_some(mark));
+            }
             for rule in words.rules_of(class.id) {
                 let name = marks::rule_name(rule.kind);
                 if before
@@ -35,7 +46,7 @@ impl Dictionary {
             }
             written.events = events.iter().map(|event| event.syntax(&class.fields)).collect();
         }
-        let stamp = marks::stamp(stamp, |name| schema.uses(name)).syntax();
+        let stamp = marks::stamp(stamp, is_applied, |name| schema.uses(name)).syntax();
         match words.enums.iter().position(|declared| declared.is_mark()) {
             Some(at) => schema.enums[at].members = stamp.members,
             None => schema.enums.push(stamp),
@@ -64,6 +75,20 @@ impl Dictionary {
             let lost = names.find(|name| !old.keeps(name) && !class.has_member(name))?;
             Some(format!("{}.{lost}", old.name))
         })
+    }
+
+    /// True if `changed` has all classes, fields and rules of this dictionary, under their names.
+    #[doc(hidden)]
+    pub fn loses_only_indexes_in(&self, changed: &Dictionary) -> bool {
+        let data = self.as_stored();
+        let is_whole = |old: &ClassDef| {
+            changed
+                .namesake(old)
+                .is_some_and(|new| data.rules_of(old.id).eq(changed.rules_of(new.id)))
+        };
+        changed.is_as_stored()
+            && data.renamed_in(changed).is_empty()
+            && data.live_classes().all(is_whole)
     }
 
     /// The name of a class or field that `changed` renames, and that came from a program's schema.

@@ -15,7 +15,7 @@ use super::rules;
 use crate::ddl::marks::is_hidden_name;
 use crate::dictionary::starts_with;
 use crate::expiry::RuleKind;
-use crate::{ClassDef, Dictionary, FieldDef, IndexDef, Type};
+use crate::{ClassDef, Dictionary, FieldDef, FieldId, IndexDef, Type};
 
 /// How a newer dictionary differs from an older one. See [`Dictionary::diff`].
 ///
@@ -47,6 +47,8 @@ pub struct SchemaChange {
     pub lost: Option<&'static str>,
     /// True for a new index that existing records may not fit: see [`Dictionary::check_keys`].
     pub checks_keys: bool,
+    /// True for text that becomes a `uuid` or `decimal`, which each of its values must be.
+    pub checks_values: bool,
 }
 
 /// The effect of a change on existing records.
@@ -71,6 +73,7 @@ impl Dictionary {
     /// | field added that has a default or may be null | get that value |
     /// | field added that is a `vector`, or a struct of fields of all these kinds | likewise |
     /// | field made nullable, of a wider type, or with another default | stay |
+    /// | text made a `uuid` or `decimal` | stay if all their values are such |
     /// | unique index added | stay if no two have the same key |
     /// | anything renamed, with `was` | stay |
     /// | field dropped, with `drop` | lose its values |
@@ -155,9 +158,22 @@ impl SchemaDiff {
     /// The refusal of one declaration of the newer dictionary.
     pub(super) fn refusal(declared: &str, why: String) -> SchemaDiff {
         let (new, effect) = (Some(declared.to_owned()), Effect::Refused(why));
-        let change =
-            SchemaChange { within: None, old: None, new, effect, lost: None, checks_keys: false };
+        let change = SchemaChange {
+            within: None,
+            old: None,
+            new,
+            effect,
+            lost: None,
+            checks_keys: false,
+            checks_values: false,
+        };
         SchemaDiff { changes: vec![change], has_other_marks: false, is_reordered: false }
+    }
+
+    /// Without the declarations that only the older dictionary has.
+    pub(super) fn without_removals(mut self) -> SchemaDiff {
+        self.changes.retain(|change| change.new.is_some());
+        self
     }
 
     /// All changes: first those of the older dictionary's declarations, then the new declarations.
@@ -168,6 +184,22 @@ impl SchemaDiff {
     /// True if there are no changes, not even in the bookkeeping of earlier schema changes.
     pub fn is_empty(&self) -> bool {
         self.changes.is_empty() && !self.has_other_marks
+    }
+
+    /// True if an addition to a class or struct is refused.
+    pub(super) fn refuses_addition(&self) -> bool {
+        let mut additions =
+            self.changes.iter().filter(|it| it.within.is_some() && it.old.is_none());
+        additions.any(|it| matches!(it.effect, Effect::Refused(_)))
+    }
+
+    /// True if the records decide whether it can be applied.
+    #[doc(hidden)]
+    pub fn depends_on_records(&self) -> bool {
+        let depends = |it: &SchemaChange| {
+            it.effect == Effect::AppliedIfUnique || it.checks_keys || it.checks_values
+        };
+        self.changes.iter().any(depends)
     }
 
     /// True if nothing is refused: records can be taken over, if those are unique that must be.
@@ -190,6 +222,9 @@ impl fmt::Display for SchemaDiff {
             lines.extend(change.new.iter().map(|new| format!("+ {indent}{new}")));
             if change.checks_keys {
                 lines.push(format!("? {indent}    if the values of all records fit the index"));
+            }
+            if change.checks_values {
+                lines.push(format!("? {indent}    if all records have a value of that type"));
             }
             match &change.effect {
                 Effect::Applied => {
@@ -268,6 +303,7 @@ const GONE_MEMBER: Gone = Gone {
     lost: "records that hold it get what a new one has: the schema drops the member",
 };
 
+const NO_FIT: &str = "values of records may not fit; keep the type or take a wider one";
 const NO_NUMBER: &str = "records that exist have no number; only a new class can";
 const NO_TIME: &str =
     "records that exist have no time of insertion; add the field as nullable, without a default";
@@ -330,6 +366,7 @@ impl Comparison<'_> {
             effect,
             lost: None,
             checks_keys: false,
+            checks_values: false,
         });
     }
 
@@ -521,11 +558,14 @@ impl Comparison<'_> {
         let is_same = |(old, new): (&Dictionary, &Dictionary)| {
             let rules = old.rules_of(old.classes[old_at].id);
             let has_same_rules = rules.eq(new.rules_of(new.classes[new_at].id));
+            let has_same_types =
+                old.text_types(old.classes[old_at].id).eq(new.text_types(new.classes[new_at].id));
             let is_like = |own: &IndexDef, other: &IndexDef| old.declares_like(own, (new, other));
             let (old, new) = (&old.classes[old_at], &new.classes[new_at]);
             (old.local, old.list, &old.fields, &old.events)
                 == (new.local, new.list, &new.fields, &new.events)
                 && has_same_rules
+                && has_same_types
                 && old.indexes.len() == new.indexes.len()
                 && starts_with(&old.indexes, &new.indexes, is_like)
         };
@@ -556,10 +596,21 @@ impl Comparison<'_> {
                 continue;
             };
             let new_text = self.written.1.field_text(new_scope, now_at);
-            let why = self.misfit(before, &new[now_at]).filter(|_| is_stored);
+            let text_type = |of: &Dictionary, scope, at: usize| match scope {
+                Scope::Class(class) => of.text_type(of.classes[class].id, FieldId(at as u32)),
+                _ => None,
+            };
+            let types =
+                (text_type(self.old, old_scope, at), text_type(self.new, new_scope, now_at));
+            let is_other = matches!(types, (Some(before), Some(now)) if before != now);
+            let why = self.misfit(before, &new[now_at]).or(is_other.then_some(NO_FIT));
+            let why = why.filter(|_| is_stored);
             // An enum may have become a struct of the same name.
             if text != new_text || why.is_some() {
                 self.note(Some(within), (Some(text), Some(new_text)), why);
+                if let Some(change) = self.changes.last_mut().filter(|_| is_stored) {
+                    change.checks_values = why.is_none() && matches!(types, (None, Some(_)));
+                }
             }
         }
         for (at, now) in new.iter().enumerate() {
@@ -587,7 +638,7 @@ impl Comparison<'_> {
     /// Why values of a field may not fit its newer declaration.
     fn misfit(&self, old: &FieldDef, new: &FieldDef) -> Option<&'static str> {
         if !self.fits(&old.ty, &new.ty) {
-            return Some("values of records may not fit; keep the type or take a wider one");
+            return Some(NO_FIT);
         }
         let loses_null = old.accepts_null() && !new.accepts_null();
         loses_null.then_some("records may have null there; keep it nullable")

@@ -17,7 +17,7 @@ use crate::ddl::names::first_name;
 use crate::ddl::syntax::*;
 use crate::ddl::{Errors, check, rules};
 use crate::expiry::{RuleKind, nanos, nanos_of};
-use crate::{Dictionary, FieldDef, IndexForm, MAX_DDL_BYTES};
+use crate::{Dictionary, FieldDef, IndexForm, MAX_DDL_BYTES, TextType};
 
 /// Changes of a dictionary that are not checked yet. Made by [`Dictionary::edit`].
 ///
@@ -192,6 +192,19 @@ impl<'d> Editor<'d> {
         })
     }
 
+    /// Makes a `string` a `uuid` or `decimal`: see [`Dictionary::text_type`].
+    pub fn set_text_type(self, class: &str, field: &str, text_type: TextType) -> Self {
+        self.in_class(class, |editor, at| {
+            let class = &mut editor.schema.classes[at];
+            let at = field_position(class, field)?;
+            if class.fields[at].ty.name.text != "string" {
+                return Err(format!("`{field}` is not a `string`"));
+            }
+            class.fields[at].ty = TypeSyntax::named(text_type.word());
+            Ok(())
+        })
+    }
+
     /// Drops a field with its values. No index, event or rule may use it.
     pub fn drop_field(self, class: &str, field: &str) -> Self {
         self.in_class(class, |editor, at| {
@@ -338,6 +351,7 @@ impl<'d> Editor<'d> {
             let events = other.declared_events(class);
             written.events = events.map(|event| event.syntax(&class.fields)).collect();
             written.fields = other.live_fields(class).map(|(_, f)| other.field_syntax(f)).collect();
+            other.spell_text_types(class, &mut written.fields);
             self.push_class(written);
             for (_, field) in other.live_fields(class).filter(|f| other.is_numeric(class, f.0)) {
                 self = self.make_numeric(&class.name, &field.name);
@@ -463,7 +477,7 @@ impl<'d> Editor<'d> {
         self.labels().remove(&key);
     }
 
-    fn labels(&mut self) -> &mut Labels {
+    pub(super) fn labels(&mut self) -> &mut Labels {
         self.labels.get_or_insert_with(|| self.from.labels())
     }
 

@@ -8,8 +8,8 @@ use std::mem::replace;
 
 use crate::record::layout::PatchWhat;
 use crate::{
-    ClassDef, Dictionary, EnumId, FieldDef, IndexDef, IndexPart, RecordRef, StructId, Type, Value,
-    ValueError,
+    ClassDef, Dictionary, EnumId, FieldDef, FieldId, IndexDef, IndexPart, RecordRef, StructId,
+    Type, Value, ValueError,
 };
 
 /// Takes the records of one class from an older dictionary to a newer one.
@@ -38,6 +38,9 @@ enum Shape {
     Items(Box<Shape>),
     /// An enum that lost members; a value of a lost member is replaced by this one.
     Member(EnumId, Value),
+    /// Text that becomes a `uuid` or `decimal`, or ceases to be one. Its spelling or key may
+    /// change.
+    Retyped,
 }
 
 impl<'d> ClassEvolution<'d> {
@@ -76,7 +79,14 @@ impl<'d> ClassEvolution<'d> {
         // Most classes keep their numbers.
         let mut candidates = words.old.classes.get(at).into_iter().chain(&words.old.classes);
         let old_class = candidates.find(is_it).filter(|old| old.local == class.local)?;
-        let fields = words.sources(&old_class.fields, &new_words.classes[at].fields);
+        let mut fields = words.sources(&old_class.fields, &new_words.classes[at].fields);
+        for (source, text_type) in fields.iter_mut().zip(new.text_types(class.id)) {
+            if let Source::Old(at, shape) = source
+                && old.text_type(old_class.id, FieldId(*at as u32)) != text_type
+            {
+                *shape = Shape::Retyped;
+            }
+        }
         let structs = new_words.structs.iter().map(|declared| {
             let same = words.old.structs.iter().find(|old| old.name == declared.name);
             same.map_or(Vec::new(), |old| words.sources(&old.fields, &declared.fields))
@@ -96,6 +106,7 @@ impl<'d> ClassEvolution<'d> {
     /// # Errors
     ///
     /// [`ValueError::TooLong`]: with its new fields the record is longer than one may be.
+    /// [`ValueError::WrongType`]: its text is not the `uuid` or `decimal` that the field becomes.
     ///
     /// # Panics
     ///
@@ -122,6 +133,24 @@ impl<'d> ClassEvolution<'d> {
     /// True if [`ClassEvolution::image`] gives every image back as it is.
     pub fn keeps_images(&self) -> bool {
         self.keeps_fields(&self.fields, &self.old.1.fields, &self.new.1.fields)
+    }
+
+    /// True if a field may get another value, as one that held a dropped member of an enum does.
+    #[doc(hidden)]
+    pub fn replaces_values(&self) -> bool {
+        self.fields.iter().any(|source| self.replaces(source))
+    }
+
+    fn replaces(&self, source: &Source) -> bool {
+        let Source::Old(_, shape) = source else { return false };
+        let mut shape = shape;
+        while let Shape::Items(item) = shape {
+            shape = item;
+        }
+        match shape {
+            Shape::Struct(id) => self.structs[id.0 as usize].iter().any(|it| self.replaces(it)),
+            shape => matches!(shape, Shape::Member(..)),
+        }
     }
 
     /// True if `new`, an index of the newer class, is of the same kind as `old`, one of the older
@@ -171,6 +200,7 @@ impl<'d> ClassEvolution<'d> {
     /// True if each value has the same bytes under both types.
     fn keeps(&self, shape: &Shape, old: &Type, new: &Type) -> bool {
         match (old, new) {
+            _ if matches!(shape, Shape::Retyped) => false,
             (Type::Struct(old), Type::Struct(new)) => self.keeps_fields(
                 &self.structs[new.0 as usize],
                 &self.old.0.structs[old.0 as usize].fields,

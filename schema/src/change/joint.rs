@@ -56,6 +56,7 @@ impl Dictionary {
                 (wanted.local || !found.local)
                     && (found.list || !wanted.list)
                     && has_fields((self, &found.fields), (program, &wanted.fields))
+                    && has_text_types((self, found), (program, wanted))
                     && IndexPairs::new((self, found), (program, wanted)).serve()
                     && resized_address((self, found), (program, wanted)).is_none()
                     && rules::serve((self, found), (program, wanted), false)
@@ -172,6 +173,14 @@ fn has_fields(
     })
 }
 
+/// An application that declares a `string` can work on a `uuid` or `decimal`, but not conversely.
+fn has_text_types((data, found): rules::Of<'_>, (program, wanted): rules::Of<'_>) -> bool {
+    let fields = wanted.fields.iter().zip(program.text_types(wanted.id));
+    fields.filter(|(_, text_type)| text_type.is_some()).all(|(field, text_type)| {
+        found.field(&field.name).is_some_and(|(at, _)| data.text_type(found.id, at) == text_type)
+    })
+}
+
 /// Joins the dictionary of the data and the dictionary of a program.
 struct Join<'d> {
     data: &'d Dictionary,
@@ -233,6 +242,9 @@ impl Join<'_> {
         let fields = (found.map(|one| &*one.fields), wanted.map(|one| &*one.fields));
         let mut joined = ClassSyntax::new(Name::new(&class.name), class.local);
         joined.fields = self.fields(fields, &unique);
+        for (of, class) in [(self.program, wanted), (self.data, found)] {
+            class.inspect(|class| of.spell_text_types(class, &mut joined.fields));
+        }
         self.add_indexes(&mut joined, found, wanted);
         joined.rules = rules.into_iter().map(Rule::syntax).collect();
         joined.list = [found, wanted].into_iter().flatten().any(|class| class.list);

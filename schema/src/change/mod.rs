@@ -13,11 +13,13 @@
 //!
 //! * **Names.** The data keeps the first name of each thing for good (`past`), so a rename costs
 //!   nothing. `words` translates between those names and a program's, `indexes` pairs indexes by
-//!   their fields, and `kept` stores both sets of names in one text.
+//!   their fields, and `kept` stores both sets of names in one text. `users` says who follows a
+//!   rename.
 //! * **New dictionaries.** `joint` and `branch` add what a program needs, and `reduced` removes
 //!   what none needs. `changed` has the changes of an open database, such as SQL's. `numbered`
 //!   keeps the positions that running programs remember, and `include` adds a library's classes.
-//!   `rules` chooses among the rules of expiry.
+//!   `rules` chooses among the rules of expiry. `applied` plans `schema apply`, `file` has the
+//!   schema files of served nodes, and `drops` removes for both what a `drop` names.
 //! * **Records.** `diff` decides whether they can be converted, and `evolution` converts them.
 //!   `arranged` finds the fields of a program's structs in those of the data.
 //!
@@ -28,12 +30,15 @@
 //! * Nodes of different releases apply `diff` and `numbered` to the same item of the log, and
 //!   compare digests of the results. The stored text of a result must never change.
 
+pub(crate) mod applied;
 pub(crate) mod arranged;
 mod branch;
 mod changed;
 pub(crate) mod diff;
+mod drops;
 pub(crate) mod editor;
 pub(crate) mod evolution;
+mod file;
 mod include;
 mod indexes;
 mod joint;
@@ -42,4 +47,5 @@ mod numbered;
 pub(crate) mod past;
 mod reduced;
 mod rules;
+pub(crate) mod users;
 pub(crate) mod words;

@@ -78,6 +78,19 @@ impl Dictionary {
         dropping
     }
 
+    /// True if each class and field of `older` has its number here, or a placeholder.
+    #[doc(hidden)]
+    pub fn keeps_numbers_of(&self, older: &Dictionary) -> bool {
+        starts_with(&self.as_stored().classes, &older.as_stored().classes, |own, old| {
+            let is_same =
+                |own: &FieldDef, old: &FieldDef| own.name == old.name || own.is_placeholder();
+            own.name == old.name
+                && (own.is_placeholder()
+                    || old.is_placeholder()
+                    || starts_with(&own.fields, &old.fields, is_same))
+        })
+    }
+
     /// True if each class, enum, struct and field of `older` has the same name and number here.
     pub(crate) fn only_appends_to(&self, older: &Dictionary) -> bool {
         let fields = |own: &[FieldDef], old: &[FieldDef]| {

@@ -137,6 +137,7 @@ impl<'d> Reduction<'d> {
             .filter_map(|program| Some((*program, program.class_by_name(&class.name)?)))
             .collect();
         (written.fields, written.dropped) = self.fields(true, &class.name, &class.fields);
+        self.data.spell_text_types(class, &mut written.fields);
         let rules = rules::reduced((self.data, class), self.programs);
         written.rules = rules.iter().map(|rule| rule.syntax()).collect();
         let mut indexes = self.indexes(class, &declared);

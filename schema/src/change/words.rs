@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::indexes::IndexPairs;
 use super::past::{Kind, Place, Scope};
+use super::users::User;
 use crate::clustering::Clustering;
 use crate::ddl::marks::free_field_name;
 use crate::ddl::names::free_name;
@@ -91,6 +92,7 @@ impl Dictionary {
     #[must_use]
     pub fn seen_by(&self, program: &Dictionary) -> Dictionary {
         let mut seen = self.clone();
+        seen.user = User::default();
         seen.clustering = Clustering::none(self.classes.len());
         let (mut labels, known_labels) = (self.labels_by_place(), program.labels_by_place());
         let has_labels = !labels.is_empty();
@@ -103,8 +105,15 @@ impl Dictionary {
         for (place, found) in self.twins(&words) {
             // A label that the program does not know yet replaces the program's name, unless the
             // program has adopted the thing: then it goes on as an older program does.
-            let is_renamed =
-                labels.get(&found) != known_labels.get(&place) && (is_copy || !self.is_kept(found));
+            let label = labels.get(&found);
+            let is_renamed = label != known_labels.get(&place)
+                && match &program.user {
+                    User::Application => is_copy || !self.is_kept(found),
+                    User::File { .. } => {
+                        label.is_none_or(|it| !program.past.was(place).contains(it))
+                    }
+                    User::Client { named } => !named.contains(&place),
+                };
             // A copy of an earlier dictionary may know a dropped index of the same fields.
             let is_successor = is_copy
                 && found.1 == Kind::Index
@@ -145,7 +154,7 @@ impl Dictionary {
 
     /// A name for each thing. A program's names come first, then labels, then the names of the
     /// data. A label may also be the name of a thing of another kind, as an index's in SQL.
-    fn free_names(
+    pub(super) fn free_names(
         &self,
         programs: BTreeMap<Place, &str>,
         labels: BTreeMap<Place, String>,
@@ -253,7 +262,7 @@ impl Dictionary {
 }
 
 /// Which scope of one dictionary is which of another.
-struct Scopes(BTreeMap<Scope, Scope>);
+pub(super) struct Scopes(BTreeMap<Scope, Scope>);
 
 impl Default for Scopes {
     fn default() -> Scopes {
@@ -262,12 +271,12 @@ impl Default for Scopes {
 }
 
 impl Scopes {
-    fn of(&self, scope: Scope) -> Option<Scope> {
+    pub(super) fn of(&self, scope: Scope) -> Option<Scope> {
         self.0.get(&scope).copied()
     }
 
     /// Notes that two things are the same one, which may have a scope of its own.
-    fn add(&mut self, (_, kind, at): Place, (.., found): Place) {
+    pub(super) fn add(&mut self, (_, kind, at): Place, (.., found): Place) {
         let inner = match kind {
             Kind::Class => (Scope::Class(at), Scope::Class(found)),
             Kind::Struct => (Scope::Struct(at), Scope::Struct(found)),
@@ -345,7 +354,7 @@ impl<'d> Found<'d> {
 
 /// All former names: data may have something under one of them that is called otherwise now. A name
 /// that a thing has again is its own.
-fn claims(program: &Dictionary) -> BTreeSet<(Scope, &str)> {
+pub(super) fn claims(program: &Dictionary) -> BTreeSet<(Scope, &str)> {
     let was = program.past.was.iter().flat_map(|(place, names)| {
         let own = program.name_of(*place);
         names.iter().filter(move |name| *name != own).map(move |name| (place.0, name.as_str()))

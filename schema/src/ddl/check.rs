@@ -18,7 +18,7 @@ use crate::clustering::Clustering;
 use crate::derived::Derivation;
 use crate::{
     ClassDef, ClassId, Dictionary, EnumDef, EnumId, EventDef, EventKind, FieldDef, FieldId,
-    StructDef, StructId, Type,
+    IndexForm, StructDef, StructId, TextType, Type,
 };
 
 /// The most classes, and the most structs and enums, of a dictionary.
@@ -88,6 +88,7 @@ pub(crate) fn dictionary(
         return None;
     }
     let mut dictionary = Dictionary::assemble(name?, enums, structs, classes);
+    mark_text_types(&mut dictionary, &declarations.classes, &names, errors);
     dictionary.derive(&derivations);
     dictionary.past = past;
     dictionary.clustering = clustering;
@@ -325,6 +326,33 @@ fn mark_numeric(class: &mut ClassDef, syntax: &ClassSyntax, past: &Past, errors:
             errors.add(&field.name.span, message);
         } else if class.events.iter().all(|event| event.name != mark.name) {
             class.events.push(mark);
+        }
+    }
+}
+
+/// Gives each `uuid` and `decimal` its mark.
+fn mark_text_types(
+    dictionary: &mut Dictionary,
+    classes: &[ClassSyntax],
+    names: &Names<'_>,
+    errors: &mut Errors<'_>,
+) {
+    for (layout, class) in dictionary.layouts.iter_mut().zip(classes) {
+        for (slot, field) in layout.slots.iter_mut().zip(&class.fields) {
+            slot.text_type = names.text_type(&field.ty);
+            if slot.text_type != Some(TextType::Decimal) {
+                continue;
+            }
+            let compares_text = |index: &&IndexSyntax| {
+                let mut parts = index.parts.iter().filter(|it| it.path[0].text == field.name.text);
+                parts.any(|part| part.nocase.is_some() || index.form != IndexForm::Values)
+            };
+            for index in class.indexes.iter().filter(compares_text) {
+                let message =
+                    format!("`{}` is a decimal, which has no text to search", field.name.text);
+                let hint = "use a `tree` or `hash` without `nocase`".to_owned();
+                errors.add_with_hint(&index.name.span, message, Some(hint));
+            }
         }
     }
 }

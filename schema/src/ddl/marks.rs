@@ -12,7 +12,9 @@
 //! | numeric | this `double` is SQL's `NUMERIC` | `event <new> numeric__NAME;` |
 //! | exact | no index makes SQL's `MATCH` ignore case in this list | `event <new> exact__NAME;` |
 //! | stamp | the schema was changed while it was open | `enum Changed__ { at_HEX };` |
+//! | stamp | the same, last by `schema apply` | `enum Changed__ { at_apply_HEX };` |
 //! | labels | these things are shown under other names | `struct Names__ { string names__ ..` |
+//! | tombstone | no schema file brings this back | an empty label for `-CLASS.NAME` |
 //! | placeholder | a dropped field had this position | `nullable boolean NAME__gone;` |
 //! | placeholder | a dropped class had this number | `local class NAME { uint1 gone; };` |
 //!
@@ -35,6 +37,7 @@ const KEPT: &str = "kept__";
 const NUMERIC: &str = "numeric__";
 const EXACT: &str = "exact__";
 const STAMP: &str = "Changed__";
+const APPLIED: &str = "at_apply_";
 const LABELS: &str = "Names__";
 const LABELS_FIELD: &str = "names__";
 const GONE_SUFFIX: &str = "__gone";
@@ -145,6 +148,12 @@ impl Dictionary {
     /// True if it was changed while the database was open, or is a copy of such a dictionary.
     pub(crate) fn is_changed(&self) -> bool {
         self.enums.iter().any(EnumDef::is_mark)
+    }
+
+    /// True if its last change while the database was open came from `schema apply`.
+    #[doc(hidden)]
+    pub fn is_applied(&self) -> bool {
+        self.enums.iter().any(|it| it.is_mark() && it.members[0].0.starts_with(APPLIED))
     }
 
     pub(crate) fn is_dropped_class(&self, class: &ClassDef) -> bool {
@@ -301,9 +310,14 @@ pub(crate) fn is_rule_name(name: &str) -> bool {
 }
 
 /// The stamp of a change. Its member is new each time, because a cluster never takes a text twice.
-pub(crate) fn stamp(number: u64, is_taken: impl Fn(&str) -> bool) -> EnumDef {
-    let members = vec![(format!("at_{number:x}"), 0)];
+pub(crate) fn stamp(number: u64, is_applied: bool, is_taken: impl Fn(&str) -> bool) -> EnumDef {
+    let members = vec![(format!("{}{number:x}", if is_applied { APPLIED } else { "at_" }), 0)];
     EnumDef { id: EnumId(0), name: free_name(STAMP, is_taken), members }
+}
+
+/// The key in [`Labels`] that says that something was dropped. No first name has a hyphen.
+pub(crate) fn tombstone((owner, member): &(String, String)) -> (String, String) {
+    (format!("-{owner}"), member.clone())
 }
 
 /// The labels as a struct. They stand in a text, because names have limits and text has none.

@@ -22,7 +22,7 @@ const TYPES: &[(&str, &str)] = &[
          `struct`",
     ),
     ("numeric", "use `signed<8>` and count the smallest unit, or `double`"),
-    ("decimal", "use `signed<8>` and count the smallest unit, or `double`"),
+    ("decimal", "write `decimal` without a precision"),
 ];
 
 const EVENTS: &[(&str, &str)] = &[

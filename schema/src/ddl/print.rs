@@ -241,7 +241,12 @@ impl<'d> Printer<'d> {
             && matches!(scope, Scope::Class(class)
                 if of.is_numeric(&of.classes[class], FieldId(at as u32)));
         let nullable = if *nullable { "nullable " } else { "" };
-        self.out.extend([nullable, &item.display(of), if is_numeric { "<numeric> " } else { " " }]);
+        let text_type = match scope {
+            Scope::Class(class) => of.text_type(ClassId(class as u32), FieldId(at as u32)),
+            _ => None,
+        };
+        let word = text_type.map_or_else(|| item.display(of), |it| it.word().to_owned());
+        self.out.extend([nullable, &word, if is_numeric { "<numeric> " } else { " " }]);
         self.name(place);
         if let Some(count) = count {
             self.put(format_args!("[{count}]"));

@@ -10,7 +10,9 @@ use super::missing::{self, Place};
 use super::parse::MAX_TYPE_DEPTH;
 use super::syntax::{ArgumentSyntax, Declarations, FieldSyntax, Literal, Name, TypeSyntax};
 use crate::record::plain::{DAY_NS, integer};
-use crate::{ClassId, EnumDef, EnumId, FieldDef, MAX_VARIABLE_BYTES, StructId, Type, Value};
+use crate::{
+    ClassId, EnumDef, EnumId, FieldDef, MAX_VARIABLE_BYTES, StructId, TextType, Type, Value,
+};
 
 /// The most elements of an array.
 pub(crate) const MAX_ARRAY: i128 = 65_536;
@@ -48,10 +50,13 @@ pub(crate) const TYPE_WORDS: &[&str] = &[
 /// The types, as a hint.
 pub(crate) const KNOWN_TYPES: &str = "the types are int1, int2, int4, int8, uint1, uint2, uint4, \
                                       uint8, float, double, bool, string, char<n>, binary, blob, \
-                                      date, time, datetime, autoid, ref<class>, vector<type>, and \
-                                      the enums and structs that are declared";
+                                      date, time, datetime, uuid, decimal, autoid, ref<class>, \
+                                      vector<type>, and the enums and structs that are declared";
 
 const ONLY_PLAIN_NUMERIC: &str = "`double<numeric>` cannot be used in a struct, vector or array";
+
+const ONLY_PLAIN_TEXT_TYPES: &str =
+    "`uuid` and `decimal` cannot be used in a struct, vector or array. Use `string` there";
 
 /// Words that may name no declaration because they begin one, or a member.
 const OTHER_WORDS: &[&str] = &[
@@ -129,6 +134,12 @@ impl<'d> Names<'d> {
     fn get(&self, name: &str) -> Option<Named> {
         self.by_name.get(name).copied()
     }
+
+    /// `uuid` and `decimal` are not reserved: an enum or struct of such a name comes first.
+    pub(crate) fn text_type(&self, ty: &TypeSyntax) -> Option<TextType> {
+        let found = TextType::named(&ty.name.text).filter(|_| ty.argument.is_none())?;
+        self.get(&ty.name.text).is_none_or(|it| matches!(it, Named::Class(_))).then_some(found)
+    }
 }
 
 /// A placeholder for a type that could not be resolved, so that no further errors follow from it.
@@ -160,7 +171,17 @@ impl Types<'_, '_, '_> {
         if nullable && ty == Type::Autoid {
             self.errors.add(&syntax.name.span, "an autoid cannot be nullable");
         }
-        let default = self.default(syntax, &ty, in_class);
+        let default = match (self.names.text_type(&syntax.ty), &syntax.default) {
+            (Some(text_type), Some(given)) if !matches!(given.literal, Literal::Word(_)) => {
+                let stored = text_type.stored_or_zero(&float_text(&given.literal));
+                if stored.is_none() {
+                    let message = format!("the default is not a valid {}", text_type.word());
+                    self.errors.add(&given.span, message);
+                }
+                stored.map(Value::Text)
+            }
+            _ => self.default(syntax, &ty, in_class),
+        };
         FieldDef { name, ty, nullable, default }
     }
 
@@ -172,6 +193,15 @@ impl Types<'_, '_, '_> {
         }
         if syntax.ty.is_numeric() && (!in_class || syntax.count.is_some()) {
             self.errors.add(&syntax.name.span, ONLY_PLAIN_NUMERIC);
+        }
+        let is_nested = |(depth, ty)| {
+            self.names.text_type(ty).is_some() && (depth > 0 || !in_class || syntax.count.is_some())
+        };
+        let items = std::iter::successors(Some(&syntax.ty), |ty| {
+            ty.inner().filter(|_| ty.name.text == "vector")
+        });
+        if items.enumerate().any(is_nested) {
+            self.errors.add(&syntax.name.span, ONLY_PLAIN_TEXT_TYPES);
         }
         let ty = self.resolve(&syntax.ty, &syntax.name.text)?;
         if ty == Type::Autoid && !in_class {
@@ -193,6 +223,9 @@ impl Types<'_, '_, '_> {
     /// The type that is written so, in a field of this name.
     fn resolve(&mut self, syntax: &TypeSyntax, field: &str) -> Option<Type> {
         let name = syntax.name.text.as_str();
+        if self.names.text_type(syntax).is_some() {
+            return Some(Type::String);
+        }
         if !TYPE_WORDS.contains(&name) {
             return self.declared(syntax, field);
         }

@@ -30,8 +30,10 @@ impl Dictionary {
     }
 
     fn class_syntax(&self, class: &ClassDef) -> ClassSyntax {
+        let mut fields: Vec<_> = class.fields.iter().map(|it| self.field_syntax(it)).collect();
+        self.spell_text_types(class, &mut fields);
         ClassSyntax {
-            fields: class.fields.iter().map(|field| self.field_syntax(field)).collect(),
+            fields,
             indexes: class.indexes.iter().map(|index| self.index_syntax(index)).collect(),
             events: class.events.iter().map(|event| event.syntax(&class.fields)).collect(),
             rules: self.rules_of(class.id).map(|rule| rule.syntax()).collect(),

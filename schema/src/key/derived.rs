@@ -4,12 +4,13 @@
 //! * A part through a vector is that of one element. It has a null mark only if null can stand
 //!   inside the element: a null vector has no keys.
 //! * The booleans of a `prefix` index are as bytes, with 1 for false and 2 for true.
-//! * `network` has the keys of addresses, and `plane` those of places.
+//! * `network` has the keys of addresses, `plane` those of places, and `decimal` those of decimals.
 //!
 //! Every well-formed image has keys, also one that [`Dictionary::check_keys`] refuses.
 
 use super::{Buffer, Key, KeyPart, KeyValues, NOT_NULL, complement_if, note_patches, put_part};
 use super::{ShortKey, put_integer, put_terminated, short};
+use crate::decimal::{NO_NUMBER, Written};
 use crate::derived::{Derivation, Method, REPEATED_MAX_BYTES, Recipe};
 use crate::error::{Site, ValueError};
 use crate::record::plain::Plain;
@@ -239,6 +240,9 @@ impl Dictionary {
                 Some(Plain::Text(text)) if recipe.derivation.folds(at) => {
                     put_folded(nullable, text.as_bytes(), part, to);
                 }
+                Some(Plain::Text(text)) if recipe.is_decimal(at) => {
+                    put_decimal(nullable, text.as_bytes(), part, to);
+                }
                 plain => _ = put_part(nullable, ty, plain, part, to),
             }
         }
@@ -265,6 +269,7 @@ fn put_short(
     key: &mut ShortKey,
 ) -> Option<()> {
     match &recipe.method {
+        _ if recipe.has_decimals() => None,
         Method::Parts => {
             short::put_folded(record.layout(), index, &recipe.derivation, record.image(), key)
         }
@@ -326,7 +331,7 @@ impl<'a> Maker<'a> {
         out: &mut impl Buffer,
         patches: &mut Vec<Patch>,
     ) -> bool {
-        let mut has_null = false;
+        let (mut has_null, recipe) = (false, self.dictionary.recipe(self.index));
         for (at, part) in parts.iter().enumerate() {
             let found = match self.derivation.is_element(at) {
                 true => descend(element, &part.path[self.derivation.depth..]),
@@ -338,6 +343,9 @@ impl<'a> Maker<'a> {
             match (found.map(|found| found.bytes()), ty) {
                 (Some(text), _) if self.derivation.folds(at) => {
                     put_folded(nullable, text, part, out)
+                }
+                (Some(text), _) if recipe.is_some_and(|it| it.is_decimal(at)) => {
+                    put_decimal(nullable, text, part, out)
                 }
                 (Some(list), Type::Vector(_)) => {
                     put_booleans(nullable, &list[size_of::<u32>()..], out)
@@ -408,6 +416,21 @@ fn put_folded(nullable: bool, text: &[u8], part: &IndexPart, out: &mut impl Buff
     } else {
         let text = std::str::from_utf8(text).expect("a checked image holds UTF-8");
         put_terminated(fold_case(text).as_bytes(), out);
+    }
+    complement_if(part.descending, &mut out[start..]);
+}
+
+fn put_decimal(nullable: bool, text: &[u8], part: &IndexPart, out: &mut impl Buffer) {
+    let start = out.len();
+    if nullable {
+        out.push(NOT_NULL);
+    }
+    match Written::parse(text) {
+        Some(number) => out.extend_from_slice(&number.key()),
+        None => {
+            out.push(NO_NUMBER);
+            put_terminated(text, out);
+        }
     }
     complement_if(part.descending, &mut out[start..]);
 }

@@ -122,7 +122,7 @@ impl Layout {
             let place = &mut image[self.bytes_of(slot, old_image)?];
             let put =
                 |bytes: &[u8]| (bytes.len() == place.len()).then(|| place.copy_from_slice(bytes));
-            simple(&slot.ty, value.borrow(), put)?
+            simple(slot, value.borrow(), put)?
         };
         if changes.iter().all(|change| overwrite(change).is_some()) {
             return Ok(());
@@ -194,7 +194,8 @@ impl Layout {
 /// Shows the bytes of a common value that its type accepts as it is. All other values, wrong ones
 /// included, take the way through [`Plain`].
 #[inline(always)]
-fn simple<R>(ty: &Type, value: &Value, show: impl FnOnce(&[u8]) -> R) -> Option<R> {
+fn simple<R>(slot: &Slot, value: &Value, show: impl FnOnce(&[u8]) -> R) -> Option<R> {
+    let ty = &slot.ty;
     let (number, bytes) = match (ty, value) {
         (Type::Unsigned(bytes), Value::Unsigned(number)) => {
             (number.leading_zeros() >= 64 - 8 * u32::from(*bytes)).then_some((*number, *bytes))?
@@ -208,7 +209,9 @@ fn simple<R>(ty: &Type, value: &Value, show: impl FnOnce(&[u8]) -> R) -> Option<
         (Type::DateTime, Value::DateTime(time_ns)) => (*time_ns as u64, 8),
         _ => {
             let (bytes, limit) = match (ty, value) {
-                (Type::String, Value::Text(text)) => (text.as_bytes(), None),
+                (Type::String, Value::Text(text)) if slot.text_type.is_none() => {
+                    (text.as_bytes(), None)
+                }
                 (Type::Char(limit), Value::Text(text)) => (text.as_bytes(), Some(*limit)),
                 (Type::Blob, Value::Bytes(bytes)) => (&bytes[..], None),
                 (Type::Binary(limit), Value::Bytes(bytes)) => (&bytes[..], *limit),
@@ -253,7 +256,7 @@ impl<'a> Encoder<'a> {
     #[inline(always)]
     fn simple_field(&mut self, slot: &Slot, value: &Value) -> bool {
         simple(
-            &slot.ty,
+            slot,
             value,
             #[inline(always)]
             |bytes| match slot.place {
@@ -292,7 +295,14 @@ impl<'a> Encoder<'a> {
                 self.put_fixed(slot, plain.fixed_image(&field.ty).as_slice());
                 Ok(())
             }
-            Place::Variable(number) => self.variable(*number, field, value, site),
+            Place::Variable(number) => match (slot.text_type, value) {
+                (Some(text_type), Value::Text(text)) => {
+                    let wrong = || site.wrong_type(text_type.word().to_owned(), value);
+                    let stored = text_type.stored_or_zero(text).ok_or_else(wrong)?;
+                    self.variable(*number, field, &Value::Text(stored), site)
+                }
+                _ => self.variable(*number, field, value, site),
+            },
             Place::Struct(slots) => {
                 let (Type::Struct(id), Value::Struct(values)) = (&slot.ty, value) else {
                     return Err(site.wrong_type(slot.ty.display(self.dictionary), value));

@@ -30,7 +30,9 @@ use std::ops::Range;
 use super::item;
 use super::plain::{AUTOID_UNASSIGNED, Plain, fixed_bytes};
 use crate::bytes::{Malformed, Reader};
-use crate::{ClassDef, ClassId, Dictionary, FieldDef, FieldId, Reference, StructDef, Type};
+use crate::{
+    ClassDef, ClassId, Dictionary, FieldDef, FieldId, Reference, StructDef, TextType, Type,
+};
 
 /// The most bytes the variable part of one record may have: 64 MiB.
 pub const MAX_VARIABLE_BYTES: usize = 64 << 20;
@@ -59,6 +61,7 @@ pub struct Layout {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Slot {
     pub(crate) ty: Type,
+    pub(crate) text_type: Option<TextType>,
     pub(crate) null_bit: Option<u32>,
     pub(crate) place: Place,
     /// Everything the field takes, nested fields included.
@@ -449,7 +452,7 @@ impl Next<'_> {
             fixed: start.1..self.fixed,
             variables: start.2..self.variable,
         };
-        Slot { ty: field.ty.clone(), null_bit, place, extent }
+        Slot { ty: field.ty.clone(), text_type: None, null_bit, place, extent }
     }
 }
 

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod applied;
 mod branches;
 mod clustering;
 mod codec;
@@ -23,3 +24,4 @@ mod renames;
 mod short_keys;
 mod suffixes;
 mod suggestions;
+mod text_types;

@@ -34,7 +34,8 @@ fn types_of_other_languages_lead_to_those_of_this_one() {
         ("text", "`Text`"), // which is declared
         ("varchar", "`char<n>`"),
         ("bytes bytea", "`binary`"),
-        ("uuid", "`binary<16>`"),
+        ("guid UUID", "`uuid`"),
+        ("money", "`decimal`"),
         ("timestamp timestamptz DateTime", "`datetime`"),
         ("timedelta interval Duration", "`int8` with its nanoseconds"),
         ("serial bigserial", "`autoid`"),
