@@ -175,8 +175,8 @@ pub enum CommitError {
     /// since the transaction began, or the data was replaced by a state snapshot or a schema
     /// change.
     #[error(
-        "not committed: {}. Retry, and if this recurs, shorten the transaction or reopen with a \
-         greater history_bytes",
+        "not committed: {}. Retry. If this recurs without schema changes, shorten the transaction \
+         or reopen with a greater history_bytes",
         self.cause()
     )]
     SnapshotTooOld {
@@ -277,8 +277,8 @@ impl CommitError {
         match self {
             Self::Conflict => "a concurrent transaction changed data that this one used".to_owned(),
             Self::SnapshotTooOld { floor } => format!(
-                "the snapshot is too old, because the conflict history only starts at index \
-                 {floor} or the data was replaced"
+                "the snapshot is too old, because the schema was changed, the data was replaced, \
+                 or the conflict history only starts at index {floor}"
             ),
             Self::SegmentFull { used_bytes, needed_bytes, allowed_bytes } => {
                 no_memory(*used_bytes, *needed_bytes, *allowed_bytes, in_rust).cause

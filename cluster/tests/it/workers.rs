@@ -160,7 +160,7 @@ fn a_worker_calls_changes_the_schema_and_makes_backups() {
             .change_schema(from, &from.including("class Added { autoid; string text; };").unwrap())
             .unwrap();
         assert!(matches!(old.commit(), Err(CommitError::SnapshotTooOld { .. })));
-        assert!(changes.try_next().unwrap().is_err());
+        assert!(changes.try_next().is_none(), "no class of the subscriber has changed");
         let (new, committed) = con
             .transact_committed(Isolation::Snapshot, |tx| tx.insert_values("Added", &[]))
             .unwrap();

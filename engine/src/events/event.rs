@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use quorate_schema::{ClassDef, Dictionary, FieldId};
+use quorate_schema::{ClassDef, ClassId, Dictionary, FieldId};
 
 use crate::{Handle, Index, Record};
 
@@ -50,6 +50,25 @@ impl Change {
         EVENT_BYTES + image(&self.before) + image(&self.after)
     }
 
+    /// Stands in a queue for the changes that a schema change made without events.
+    pub(super) fn gap(dictionary: &Arc<Dictionary>, index: Index) -> Change {
+        Change {
+            dictionary: Arc::clone(dictionary),
+            index,
+            local_index: None,
+            position: 0,
+            kind: EventKind::Deleted,
+            is_expiry: false,
+            handle: Handle { class: ClassId(0), id: 0, creation: 0 },
+            before: None,
+            after: None,
+        }
+    }
+
+    pub(super) fn is_gap(&self) -> bool {
+        self.before.is_none() && self.after.is_none()
+    }
+
     /// True for an update that changed the value of this field.
     pub(super) fn has_changed(&self, field: FieldId) -> bool {
         debug_assert_eq!(
@@ -57,6 +76,11 @@ impl Change {
             self.kind == EventKind::Updated,
             "only an update has two images"
         );
+        // In a worker, an event may be older than a field.
+        if field.0 as usize >= self.dictionary.classes()[self.handle.class.0 as usize].fields.len()
+        {
+            return false;
+        }
         let layout = self.dictionary.layout(self.handle.class);
         let images = self.before.as_ref().zip(self.after.as_ref());
         images.is_some_and(|(before, after)| !layout.has_same(field, before, after))

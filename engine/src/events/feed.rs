@@ -9,7 +9,7 @@ mod relayed;
 use std::sync::Arc;
 
 use quorate_planted::plant;
-use quorate_schema::{ClassId, Dictionary};
+use quorate_schema::{ClassEvolution, ClassId, Dictionary};
 use quorate_store::{Reader, Region};
 
 use super::Delivery;
@@ -18,7 +18,7 @@ use super::interest::{Interest, Wanted};
 use super::queue::{Queue, Queued};
 use crate::store::{ClassView, Given};
 use crate::write_set::WriteSet;
-use crate::{Error, Handle, Index};
+use crate::{Handle, Index};
 
 /// The subscribers of one database, with their staged events.
 pub(crate) struct Feed {
@@ -50,6 +50,8 @@ struct Sink {
     /// The log index and local index of the last snapshot that it was given. In a worker, changes
     /// that this snapshot has may arrive later.
     seen: (Index, Index),
+    /// It passes the events on to a worker, and with them each schema change.
+    is_relay: bool,
 }
 
 /// The position at which a write set is applied.
@@ -86,17 +88,41 @@ impl Feed {
         }
     }
 
-    /// Switches to the dictionary of a schema change.
+    /// Switches to the dictionary of a schema change. Classes and fields keep their numbers, so a
+    /// subscriber follows a rename. Its names are looked up too, for classes that are new.
     pub(crate) fn switch_schema(&mut self, dictionary: &Arc<Dictionary>) {
-        self.dictionary = Arc::clone(dictionary);
+        let old = std::mem::replace(&mut self.dictionary, Arc::clone(dictionary));
+        let keeps_numbers = self.sinks.is_empty() || dictionary.keeps_numbers_of(&old);
         for sink in &mut self.sinks {
-            sink.wanted = sink.interest.look_up_again(dictionary);
+            sink.wanted.forget_dropped(&old, dictionary);
+            if !keeps_numbers {
+                sink.wanted = Wanted::default();
+            }
+            sink.wanted.unite(&sink.interest.look_up_again(dictionary));
         }
         self.sum_up();
     }
 
-    pub(super) fn look_up(&self, interest: &Interest) -> Result<Wanted, Error> {
-        interest.look_up(&self.dictionary)
+    /// Gives a gap to those subscribers for which the schema change to `next` does more than the
+    /// events tell. It comes after the events that wait.
+    pub(crate) fn announce(&mut self, index: Index, next: &Arc<Dictionary>) {
+        if self.sinks.is_empty() {
+            return;
+        }
+        let old = &self.dictionary;
+        let dropping = next.dropping_the_rest_of(old);
+        let evolutions = ClassEvolution::all(old, &dropping).into_iter().flatten();
+        let replaced: Vec<_> = evolutions
+            .filter(ClassEvolution::replaces_values)
+            .map(|it| it.old_class().id)
+            .collect();
+        let gap = Arc::new(Change::gap(next, index));
+        for sink in self.sinks.iter_mut().filter(|it| it.lost.is_none() && !it.has_seen(&gap)) {
+            if sink.is_relay || sink.wanted.misses(old, next, &replaced) {
+                sink.stage(&gap);
+                sink.end_transaction();
+            }
+        }
     }
 
     /// The thread that calls observers.
@@ -137,8 +163,17 @@ impl Feed {
     }
 
     pub(super) fn add(&mut self, interest: Interest, wanted: Wanted, queue: Arc<Queue>) {
-        let (staged, staged_bytes, lost, seen) = Default::default();
-        self.sinks.push(Sink { interest, wanted, queue, staged, staged_bytes, lost, seen });
+        let (staged, staged_bytes, lost, seen, is_relay) = Default::default();
+        self.sinks.push(Sink {
+            interest,
+            wanted,
+            queue,
+            staged,
+            staged_bytes,
+            lost,
+            seen,
+            is_relay,
+        });
         self.sum_up();
     }
 

@@ -25,7 +25,7 @@ pub(super) type Kinds = [bool; 3];
 /// let both = movers.and(Interest::class("Runway")).max_events(1_000);
 /// # drop(both);
 /// ```
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 #[must_use]
 pub struct Interest {
     classes: Vec<ClassInterest>,
@@ -34,7 +34,7 @@ pub struct Interest {
     is_snapshot_first: bool,
 }
 
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct ClassInterest {
     /// None for all.
     class: Option<String>,
@@ -179,11 +179,10 @@ impl Interest {
 }
 
 impl Interest {
-    /// Looks the interest up after a schema change, and skips local classes and fields that are
-    /// gone.
+    /// Looks the interest up after a schema change, and skips classes and fields that are gone.
     pub(super) fn look_up_again(&self, dictionary: &Dictionary) -> Wanted {
         let mut wanted = Wanted::default();
-        for class in dictionary.classes() {
+        for class in dictionary.live_classes() {
             let is_it = |of: &&ClassInterest| of.class.as_ref().is_none_or(|it| *it == class.name);
             let interests = self.classes.iter().filter(is_it);
             let found = interests.filter_map(|interest| interest.look_up(class).ok());
@@ -240,7 +239,41 @@ impl Wanted {
         wanted.inserts |= more.inserts;
         wanted.updates |= more.updates;
         wanted.deletes |= more.deletes;
-        wanted.fields.extend(&more.fields);
+        for field in &more.fields {
+            if !wanted.fields.contains(field) {
+                wanted.fields.push(*field);
+            }
+        }
+    }
+
+    /// True if `next` makes changes without events that this subscriber would have wanted: it drops
+    /// a class or a field of the filter, or is among `replaced`, whose records get other values.
+    pub(super) fn misses(&self, old: &Dictionary, next: &Dictionary, replaced: &[ClassId]) -> bool {
+        old.live_classes().any(|class| {
+            let Some(wanted) = self.classes.get(class.id.0 as usize) else { return false };
+            let is_wanted =
+                wanted.inserts || wanted.updates || wanted.deletes || !wanted.fields.is_empty();
+            let is_live = |of: &Dictionary, class: &ClassDef, field: &FieldId| {
+                class.fields.get(field.0 as usize).is_some_and(|it| !it.is_placeholder())
+                    || of.live_fields(class).any(|(id, _)| id == *field)
+            };
+            let now =
+                next.class(class.id).filter(|it| !it.is_placeholder() || class.is_placeholder());
+            let loses_field = |now| {
+                wanted.fields.iter().any(|it| is_live(old, class, it) && !is_live(next, now, it))
+            };
+            is_wanted && (replaced.contains(&class.id) || now.is_none_or(loses_field))
+        })
+    }
+
+    /// Forgets the classes that `next` has dropped, since a new class may get such a number.
+    pub(super) fn forget_dropped(&mut self, old: &Dictionary, next: &Dictionary) {
+        for (wanted, class) in self.classes.iter_mut().zip(old.classes()) {
+            if next.class(class.id).is_none_or(ClassDef::is_placeholder) && !class.is_placeholder()
+            {
+                *wanted = OfClass::default();
+            }
+        }
     }
 
     /// Adds another subscriber's interest.
@@ -248,6 +281,11 @@ impl Wanted {
         for (class, more) in (0..).map(ClassId).zip(&other.classes) {
             self.add(class, more);
         }
+    }
+
+    /// The classes of which changes may be wanted.
+    pub(super) fn classes(&self) -> impl Iterator<Item = ClassId> + use<> {
+        (0..self.classes.len() as u32).map(ClassId)
     }
 
     /// True if some changes of this kind may be wanted.

@@ -15,6 +15,7 @@
 //! Invariants:
 //! - a queue holds events of published transactions only, in the order in which they were applied;
 //! - a subscriber gets every event it wants exactly once, or a [`Lagged`] that covers the event;
+//! - a schema change costs no event, and gives a [`Lagged`] only for what it drops or replaces;
 //! - locks are taken in the order writer, delivery, queue; no callback runs under any of them.
 //!
 //! A worker applies nothing: its feed gets the changes from a `relay` in its owner.
@@ -82,13 +83,17 @@ impl Database {
         named.try_for_each(|class| self.shared.chosen.expect(class))?;
         let queue = Arc::new(Queue::new(interest.limits(), is_observed));
         let mut writer = self.shared.writer.lock();
-        self.shared.meet_schema(&mut writer.feed);
-        let wanted = writer.feed.look_up(interest)?;
+        // A worker's feed may not have heard of the newest schema yet.
+        let wanted = match self.shared.attached {
+            Some(_) => interest.look_up(self.dictionary())?,
+            None => interest.look_up(writer.feed.dictionary())?,
+        };
         if self.shared.is_closed() {
             return Err(ConnectError::Closed.into());
         }
+        let is_relayed = writer.feed.is_relayed(interest);
         writer.feed.add(interest.clone(), wanted, Arc::clone(&queue));
-        if let Some(attached) = &self.shared.attached {
+        if let Some(attached) = self.shared.attached.as_ref().filter(|_| !is_relayed) {
             writer.feed.hold_back(&queue);
             if !MutexGuard::unlocked(&mut writer, || attached.owner.catch_up(Index(0), None)) {
                 writer.feed.ask_for_gap();
@@ -109,8 +114,11 @@ impl Shared {
             // Changes that are applied must be in the snapshot, and none may arrive later.
             self.publish(writer);
         }
-        self.meet_schema(&mut writer.feed);
         let snapshot = self.newest();
+        if self.attached.is_some() {
+            let root = &snapshot.meta;
+            writer.feed.meet(root, &self.dictionaries.of(root.dictionary).dictionary);
+        }
         writer.feed.go_on_from(queue, &snapshot.meta);
         queue.clear();
         snapshot

@@ -3,7 +3,7 @@
 //!
 //! Invariants: events keep the order in which they were pushed; a gap precedes all events, and
 //! covers everything that was dropped since the last event taken; `bytes` is the size of the
-//! events.
+//! events. The gap of a schema change drops nothing, and so waits in line as an event does.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -39,6 +39,8 @@ pub(super) enum Taken {
     Event(Event),
     /// Events are missing from the first log index to the second.
     Gap(Index, Index),
+    /// A [`Change::gap`].
+    SchemaChange(Arc<Change>),
 }
 
 /// One subscriber's waiting events.
@@ -177,6 +179,9 @@ impl Queue {
         waiting.bytes -= change.bytes();
         waiting.in_hand = self.is_observed.then_some(change.index);
         self.assert_invariants(waiting);
+        if change.is_gap() {
+            return Some(Taken::SchemaChange(change));
+        }
         Some(Taken::Event(Event { change, is_last }))
     }
 

@@ -8,8 +8,8 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::task::{Poll, Waker};
 
-use quorate_schema::ClassId;
 use quorate_schema::bytes::{Malformed, Reader, Writer};
+use quorate_schema::{ClassId, Dictionary};
 
 use super::delivery::Poller;
 use super::event::{Change, Event, EventKind};
@@ -32,6 +32,8 @@ const EVENT: u8 = 2;
 const LAST_EVENT: u8 = 3;
 /// A flag on the two tags of events.
 const EXPIRY: u8 = 4;
+/// A schema change: its log index, and the digest and the text of the new dictionary.
+const SWITCH: u8 = 8;
 
 /// See the module.
 #[derive(Default)]
@@ -111,6 +113,12 @@ impl Relay {
                 Poll::Pending => break,
                 Poll::Ready(None) => drop(self.queues.pop_front()),
                 Poll::Ready(Some(Taken::Gap(..))) => self.has_gap = true,
+                Poll::Ready(Some(Taken::SchemaChange(change))) => {
+                    to.u8(SWITCH);
+                    to.u64(change.index.0);
+                    to.u128(dictionary_digest(&change.dictionary));
+                    to.str(&change.dictionary.to_kept_ddl());
+                }
                 Poll::Ready(Some(Taken::Event(event))) => {
                     let dictionary = &event.change.dictionary;
                     if self.schema.0 != Arc::as_ptr(dictionary).addr() {
@@ -177,11 +185,18 @@ impl Attachment {
             match from.u8()? {
                 GAP => shared.skip_events(feed),
                 SCHEMA => known = shared.dictionaries.with_digest(from.u128()?),
+                SWITCH => {
+                    let (index, digest) = (Index(from.u64()?), from.u128()?);
+                    let parsed = Dictionary::parse_kept(from.str()?);
+                    let parsed = parsed.map_err(|_| from.malformed("an invalid schema"))?;
+                    let id = shared.dictionaries.learn(digest, || parsed);
+                    feed.hear_switch(index, &shared.dictionaries.of(id).dictionary);
+                }
                 tag => {
-                    let change = decode(&mut from, feed, tag & EXPIRY != 0)?;
-                    // The events of another schema lie in a gap.
-                    if known.is_some_and(|known| Arc::ptr_eq(&known.dictionary, feed.dictionary()))
-                    {
+                    let dictionary = known.map_or(feed.dictionary(), |it| &it.dictionary);
+                    let change = decode(&mut from, Arc::clone(dictionary), tag & EXPIRY != 0)?;
+                    // The events of a schema that this worker never saw precede its subscribers.
+                    if known.is_some() {
                         feed.hear(change, tag & !EXPIRY == LAST_EVENT);
                     }
                 }
@@ -193,15 +208,6 @@ impl Attachment {
 }
 
 impl Shared {
-    /// A worker can see a schema change before its gap has come, or with no relay to send one.
-    pub(super) fn meet_schema(&self, feed: &mut Feed) {
-        if self.attached.is_some()
-            && !Arc::ptr_eq(&self.visible_dictionary().dictionary, feed.dictionary())
-        {
-            self.skip_events(feed);
-        }
-    }
-
     pub(crate) fn skip_events(&self, feed: &mut Feed) {
         let root = self.newest().meta;
         feed.skip_to(&root, &self.dictionaries.of(root.dictionary).dictionary);
@@ -223,7 +229,11 @@ fn encode(Event { change, is_last }: &Event, to: &mut Writer) {
     }
 }
 
-fn decode(from: &mut Reader<'_>, feed: &Feed, is_expiry: bool) -> Result<Change, Malformed> {
+fn decode(
+    from: &mut Reader<'_>,
+    dictionary: Arc<Dictionary>,
+    is_expiry: bool,
+) -> Result<Change, Malformed> {
     let (index, local_index) = (Index(from.u64()?), Some(Index(from.u64()?)).filter(|it| it.0 > 0));
     let position = from.u32()?;
     let handle = Handle { class: ClassId(from.u32()?), id: from.u64()?, creation: from.u64()? };
@@ -235,7 +245,6 @@ fn decode(from: &mut Reader<'_>, feed: &Feed, is_expiry: bool) -> Result<Change,
         (Some(_), Some(_)) => EventKind::Updated,
         (Some(_), None) => EventKind::Deleted,
     };
-    let dictionary = Arc::clone(feed.dictionary());
     Ok(Change { dictionary, index, local_index, position, kind, is_expiry, handle, before, after })
 }
 

@@ -26,16 +26,16 @@ impl Source {
     /// Converts a queue item into the subscriber's result. A gap ends the subscription if the
     /// database is gone: the missed changes cannot be read, so the later events are useless.
     pub(super) fn tell(&self, taken: Option<Taken>) -> Option<Result<Event, Lagged>> {
-        match taken? {
-            Taken::Event(event) => Some(Ok(event)),
-            Taken::Gap(from, to) => {
-                let Some(shared) = self.database.upgrade() else {
-                    self.queue.clear();
-                    return None;
-                };
-                Some(Err(Lagged { from, to, queue: Arc::clone(&self.queue), shared }))
-            }
-        }
+        let (from, to) = match taken? {
+            Taken::Event(event) => return Some(Ok(event)),
+            Taken::Gap(from, to) => (from, to),
+            Taken::SchemaChange(change) => (change.index, change.index),
+        };
+        let Some(shared) = self.database.upgrade() else {
+            self.queue.clear();
+            return None;
+        };
+        Some(Err(Lagged { from, to, queue: Arc::clone(&self.queue), shared }))
     }
 }
 

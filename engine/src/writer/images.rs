@@ -93,7 +93,8 @@ impl Writer {
     fn replace(&mut self, Built { region, root, tallies, exactly_once, history }: Built) {
         let sums = Tally { bytes: root.used_bytes, digest: root.digest };
         assert_eq!(tallies.total(), sums, "the classes' shares are not the image's sums");
-        self.break_off(root.index, history);
+        self.feed.break_off(self.root.index.next());
+        self.jump_to(root.index, history);
         self.taps.replaced();
         (self.root.used_bytes, self.root.digest) = (root.used_bytes, root.digest);
         self.root.lineage = self.root.lineage.wrapping_add(1);
@@ -102,9 +103,8 @@ impl Writer {
         drop(self.store.replace(REPLICATED, region));
     }
 
-    /// Moves to `index` by other means than a write set, so every record may have changed.
-    pub(super) fn break_off(&mut self, index: Index, history: History) {
-        self.feed.break_off(self.root.index.next());
+    /// Moves to `index` by other means than a write set.
+    pub(super) fn jump_to(&mut self, index: Index, history: History) {
         self.large.clear();
         self.root.index = index;
         self.base = self.base.restored(history);

@@ -192,7 +192,8 @@ impl Writer {
         assert_eq!(index, self.root.index.next(), "applied out of order");
         let preparation = self.preparation.take().expect("it was finished under this lock");
         self.hash_large_records();
-        self.break_off(index, History::none(index));
+        self.feed.announce(index, preparation.plan.dictionary());
+        self.jump_to(index, History::none(index));
         self.switch_region(&preparation, REPLICATED);
         let total = self.tallies[REPLICATED].total();
         (self.root.used_bytes, self.root.digest) = (total.bytes, total.digest);

@@ -135,26 +135,33 @@ fn a_refused_schema_change_changes_nothing() {
 }
 
 #[test]
-fn subscribers_resynchronise_and_continue_after_a_schema_change() {
+fn subscribers_continue_after_a_schema_change_that_moves_their_class() {
     let db = open(OLD);
-    let interest = Interest::class("Item").and(Interest::class("Scrap"));
-    let mut heard =
-        db.subscribe(interest.and(Interest::class("Note").updates_of(&["text"]))).unwrap();
+    let interest = Interest::class("Item").and(Interest::class("Note").updates_of(&["text"]));
+    let mut heard = db.subscribe(interest).unwrap();
     let one = insert(&db, "Item", &item(1));
-    let event = heard.try_next().unwrap().unwrap();
     switch_schema(&db, NEW).unwrap();
-    insert(&db, "Item", &item(2));
-    let lagged = heard.try_next().unwrap().unwrap_err();
-    assert_eq!((lagged.from, lagged.to), (Index(2), Index(2)));
-    let tx = lagged.resynchronise();
-    assert_eq!(tx.scan("Item").unwrap().count(), 2);
-    drop(tx);
-    let three = insert(&db, "Item", &item(3));
-    let next = heard.try_next().unwrap().unwrap();
-    assert_eq!((next.kind(), next.handle()), (EventKind::Inserted, three));
+    let two = insert(&db, "Item", &item(2));
+    let [event, next] = [(); 2].map(|()| heard.try_next().unwrap().unwrap());
+    assert_eq!((next.kind(), next.handle()), (EventKind::Inserted, two));
     assert_eq!(next.record().value("more").unwrap(), Value::Signed(7));
     assert_eq!((event.handle(), event.record().value("k").unwrap()), (one, Value::Unsigned(1)));
     assert!(event.record().value("more").is_err(), "it is still of the older one");
+}
+
+#[test]
+fn subscribers_resynchronise_after_the_drop_of_their_field() {
+    let db = open(OLD);
+    let mut heard = db.subscribe(Interest::class("Item").inserts().updates_of(&["s"])).unwrap();
+    insert(&db, "Item", &item(1));
+    let dropped = OLD.replace("string s = \"old\";", "drop field s;").replace("tree<s> by_s;", "");
+    switch_schema(&db, &dropped).unwrap();
+    assert!(heard.try_next().unwrap().is_ok(), "what was queued comes first");
+    let lagged = heard.try_next().unwrap().unwrap_err();
+    assert_eq!((lagged.from, lagged.to), (Index(2), Index(2)));
+    assert_eq!(lagged.resynchronise().scan("Item").unwrap().count(), 1);
+    let two = insert(&db, "Item", &item(2));
+    assert_eq!(heard.try_next().unwrap().unwrap().handle(), two);
 }
 
 #[derive(Class, Debug, PartialEq)]

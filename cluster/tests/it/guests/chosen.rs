@@ -128,11 +128,11 @@ fn guests_follow_schema_changes() {
     early.insert_values("Counter", &[("name", text("early"))]).unwrap();
     include(cluster.db(0), SHOP);
     assert!(matches!(early.commit(), Err(CommitError::SnapshotTooOld { .. })));
-    assert!(matches!(events.next_timeout(PATIENCE), Some(Err(_))), "a subscriber hears of a gap");
 
     eventually("the guest has the class", || whole.dictionary().class_by_name("Order").is_some());
     whole.transact(Isolation::Snapshot, |tx| trade(tx, 2)).unwrap();
     try_add(&whole, "after", 2).unwrap();
+    assert!(matches!(events.next_timeout(PATIENCE), Some(Ok(_))), "a subscriber has no gap");
     expect_equal(&whole, cluster.db(0));
     assert_eq!(content(&part, "Counter"), content(&whole, "Counter"));
     assert_eq!((amount(&part, "after"), part.dictionary()), (Some(2), whole.dictionary()));

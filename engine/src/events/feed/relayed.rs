@@ -17,6 +17,8 @@ const HELD_BACK: (Index, Index) = (Index(u64::MAX), Index(u64::MAX));
 pub(super) struct Progress {
     /// The events of replicated classes have come up to this log index.
     heard: Index,
+    /// The feed's dictionary is that of this log index.
+    switched: Index,
     /// Changes may have been missed, until the owner gets the next wish.
     wants_gap: bool,
     pub(super) is_wish_new: bool,
@@ -69,7 +71,7 @@ impl Feed {
             wish.limits.events = wish.limits.events.max(queue.limits.events);
             wish.limits.bytes = wish.limits.bytes.max(queue.limits.bytes);
         }
-        let classes = self.dictionary.classes().iter().map(|class| class.id);
+        let classes = self.wanted.classes();
         wish.classes = classes.filter_map(|class| Some((class, self.kinds_of(class)?))).collect();
         Some(wish)
     }
@@ -78,6 +80,32 @@ impl Feed {
     pub(in crate::events) fn add_relay(&mut self, interest: Interest, queue: Arc<Queue>) {
         let wanted = interest.look_up_again(&self.dictionary);
         self.add(interest, wanted, queue);
+        self.sinks.last_mut().expect("it was just added").is_relay = true;
+    }
+
+    /// True if the owner already sends all that a subscriber with this interest wants.
+    pub(in crate::events) fn is_relayed(&self, interest: &Interest) -> bool {
+        self.sinks.iter().any(|sink| sink.seen != HELD_BACK && sink.interest == *interest)
+    }
+
+    /// Follows the owner's schema change at `index`, unless a newer schema is in use already.
+    pub(in crate::events) fn hear_switch(&mut self, index: Index, dictionary: &Arc<Dictionary>) {
+        if index > self.relayed.switched {
+            self.announce(index, dictionary);
+            self.switch_schema(dictionary);
+            self.relayed.switched = index;
+        }
+        self.relayed.heard = self.relayed.heard.max(index);
+    }
+
+    /// Takes the schema of the newest version, unless a relay is going to report its changes.
+    pub(in crate::events) fn meet(&mut self, root: &Root, dictionary: &Arc<Dictionary>) {
+        if self.sinks.iter().all(|sink| sink.seen == HELD_BACK) {
+            if !Arc::ptr_eq(&self.dictionary, dictionary) {
+                self.switch_schema(dictionary);
+            }
+            self.relayed.switched = root.index;
+        }
     }
 
     pub(in crate::events) fn hear(&mut self, change: Change, is_last: bool) {
@@ -98,6 +126,7 @@ impl Feed {
     /// Gives all subscribers a gap up to the newest version, which has this root and dictionary.
     pub(in crate::events) fn skip_to(&mut self, root: &Root, dictionary: &Arc<Dictionary>) {
         self.switch_schema(dictionary);
+        self.relayed.switched = root.index;
         let heard = std::mem::take(&mut self.relayed.heard);
         for sink in self.sinks.iter_mut().filter(|sink| sink.seen != HELD_BACK) {
             let first = heard.max(sink.seen.0);
