@@ -62,6 +62,8 @@ pub use clients::guest::{AttachOptions, ClusterBackup, GuestError, GuestOptions,
 pub use clients::place::{AttachError, ShareError};
 pub use counters::Counters;
 pub use credentials::Credentials;
+#[doc(hidden)]
+pub use database::NodeSchema;
 pub use database::by_name::SettingError;
 pub use database::{
     Cluster, Connection, Database, ListenerHandle, OpenError, Options, StoppedNode,

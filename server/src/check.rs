@@ -1,5 +1,6 @@
 //! Checks settings and all files that they name, and describes the node that they would start.
 
+use std::fmt::Display;
 use std::path::Path;
 
 use nix::unistd::{AccessFlags, access};
@@ -18,13 +19,14 @@ use crate::settings::keys::{
     ARBITER, BACKUP_FOLDER, DURABILITY, FOLDER, INSECURE, JOIN, KEY_FILE, LISTEN, MEMORY, NODE_ID,
     RESTORE, SCHEMA, SECRET_FILE, STATUS, TLS, ZOOKEEPER,
 };
-use crate::{credentials, options};
+use crate::{credentials, options, schema_file};
 
 /// A topic, such as `folder`, and what was found about it.
 pub type Finding = (&'static str, String);
 
 /// Reads the settings' certificates, secrets, schema and backup, and says what a start would do.
-/// Changes nothing and contacts no node, so it may run beside the node. A backup is read whole.
+/// Changes nothing and contacts no node, so it may run beside the node. A backup is read whole,
+/// and so are the records if they decide whether the schema can be changed.
 ///
 /// # Errors
 ///
@@ -50,6 +52,7 @@ pub fn check(settings: &Settings, program: &Program) -> Result<Vec<Finding>, Err
     let lost = settings.time(DURABILITY).map(|time| format!("a power cut may lose {time:?}"));
     found.push(("durability", lost.unwrap_or_else(|| "sync".to_owned())));
     found.extend(encryption(settings, &folder)?.map(|text| ("encryption", text)));
+    rehearse_schema(settings, program, &plan, &mut found)?;
     for key in [LISTEN, STATUS, ZOOKEEPER] {
         found.extend(settings.port(key).map(|address| (key.name, address)));
     }
@@ -94,6 +97,40 @@ fn place(
     let nodes = identity.nodes.iter().map(|member| format!("{} at {}", member.id, member.address));
     found.push(("nodes", nodes.collect::<Vec<_>>().join(", ")));
     Ok(Some(identity.node_id))
+}
+
+/// Compares the schema with that of the data, as the start would.
+fn rehearse_schema(
+    settings: &Settings,
+    program: &Program,
+    plan: &Plan<'_>,
+    found: &mut Vec<Finding>,
+) -> Result<(), Error> {
+    let untried =
+        |why: &dyn Display| ("warning", format!("the schema was not tried on the data: {why}"));
+    let stored = match schema_file::stored_schema(settings) {
+        Ok(Some(stored)) => stored,
+        Ok(None) => return Ok(()),
+        Err(error) => {
+            found.push(untried(&error));
+            return Ok(());
+        }
+    };
+    let (data, mut schema) = (stored.dictionary().clone(), plan.dictionary.clone());
+    if program.is_absent {
+        schema = schema.with_name(data.name());
+    }
+    match stored.rehearse(&schema, options::database(settings, program.database.clone())?) {
+        Ok(Ok(None)) => {}
+        Ok(Ok(Some(diff))) => {
+            found.push(("schema", format!("the start makes {} change(s)", diff.changes().len())));
+        }
+        Ok(Err(refusal)) => return Err(settings.refuse(SCHEMA.name, refusal)),
+        Err(error) => found.push(untried(&error)),
+    }
+    let remarks = plan.drops.iter().flat_map(|drops| drops.remarks(settings, &schema, &data));
+    found.extend(remarks.map(|(warns, text)| (if warns { "warning" } else { "schema" }, text)));
+    Ok(())
 }
 
 fn admission(settings: &Settings, id: Option<u32>, found: &mut Vec<Finding>) {

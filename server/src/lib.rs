@@ -37,6 +37,7 @@ mod place;
 mod ports;
 mod program;
 mod reserve;
+mod schema_file;
 mod settings;
 mod startup;
 

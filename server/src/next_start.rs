@@ -58,6 +58,7 @@ pub(crate) fn check(
         // An older schema starts too, and so may one that leaves whole classes out.
         !diff.is_applicable()
             && !new.diff(old).is_applicable()
+            && !old.as_stored().serves(&new.in_words_of(&old.as_stored()))
             && classes.all(|class| new.class_by_name(&class.name).is_some())
     };
     if schema.as_ref().is_some_and(|old| old.name() == new.name() && is_unrelated(old)) {

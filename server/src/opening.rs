@@ -12,7 +12,7 @@ use quorate::{
 };
 use quorate_coordination::with_tree;
 use quorate_monitor::Monitor;
-use tracing::info;
+use tracing::{info, warn};
 
 use crate::error::Error;
 use crate::identity::{Identity, Member};
@@ -20,6 +20,7 @@ use crate::machine::{self, Machine};
 use crate::member_list_writer::Notice;
 use crate::place::{Evidence, Source};
 use crate::program::Program;
+use crate::schema_file::Drops;
 use crate::settings::Settings;
 use crate::settings::keys::{FOLDER, JOIN, LISTEN, MEMORY, RESTORE, ZOOKEEPER};
 use crate::{credentials, joining, options, ports};
@@ -30,6 +31,8 @@ pub(crate) struct Plan<'p> {
     program: &'p Program,
     pub(crate) name: String,
     pub(crate) dictionary: Dictionary,
+    /// None if an application brings the schema.
+    pub(crate) drops: Option<Drops>,
 }
 
 impl<'p> Plan<'p> {
@@ -54,7 +57,12 @@ impl<'p> Plan<'p> {
         }
         let place = evidence.in_folder()?.map_or_else(|| stand_in(settings, &evidence), Ok)?;
         options::cluster(settings, &place)?;
-        Ok(Self { settings, program, name: options::name(settings, &dictionary), dictionary })
+        let drops = program.is_absent.then(|| Drops::judge(settings, &dictionary));
+        if let Some(drops) = &drops {
+            dictionary = dictionary.into_file(drops.idle.clone());
+        }
+        let name = options::name(settings, &dictionary);
+        Ok(Self { settings, program, name, dictionary, drops })
     }
 
     /// Blocks until the node is a member of its cluster.
@@ -74,13 +82,25 @@ impl<'p> Plan<'p> {
                         info!(%folder, address, "this is node {id} {basis}");
                     }
                     match self.open_at(&identity, notices)? {
-                        Ok(database) => return Ok((database, identity)),
+                        Ok(database) => {
+                            self.note_schema(&database);
+                            return Ok((database, identity));
+                        }
                         Err(why) => why,
                     }
                 }
                 Err(why) => why,
             };
             self.program.startup.wait(&why, monitor)?;
+        }
+    }
+
+    fn note_schema(&self, database: &Database) {
+        let Some(drops) = &self.drops else { return };
+        drops.log_remarks(self.settings, &self.dictionary, database.dictionary());
+        // A full disk must not keep a node down. The drops are judged again at the next start.
+        if let Err(error) = drops.save(&self.settings.own_folder()) {
+            warn!(%error, "cannot note the drops of the schema file in the data directory");
         }
     }
 

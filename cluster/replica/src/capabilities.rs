@@ -108,8 +108,8 @@ pub const READS_PAIRS: u64 = 1 << 49;
 /// new image instead. In a guest's welcome: the node takes such write sets.
 pub const READS_EMPTYINGS: u64 = 1 << 52;
 
-/// Capability: the application reads indexes that end with the record's key (`then id`). No node or
-/// guest without it is admitted while the cluster's schema has one.
+/// Capability: the application reads indexes that end with the record's key (`then id`), `uuid` and
+/// `decimal`. No node or guest without it is admitted while the cluster's schema has any.
 pub const READS_KEY_SUFFIXES: u64 = 1 << 57;
 
 /// In a guest's hello and in its welcome: the application knows current reads by the node's lease.

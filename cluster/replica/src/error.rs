@@ -581,7 +581,8 @@ fn kept_after(error: &ParamsError) -> &'static str {
 pub enum ClusterError {
     /// The database was opened without `ClusterParams`.
     #[error(
-        "the database is standalone, and this call needs a cluster. Open it with ClusterParams"
+        "this call needs a node of a cluster, but the database is standalone, a guest or a \
+         worker. Open it with ClusterParams"
     )]
     Alone,
     /// Another thread runs the event loop.

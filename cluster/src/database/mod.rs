@@ -21,6 +21,7 @@ mod route;
 mod schema_change;
 mod sharing;
 mod stopped;
+mod stored_schema;
 mod visit;
 
 use std::fmt;
@@ -55,6 +56,7 @@ pub use leader_lock::{LeaderLock, LockError, LockStatus};
 pub use node::ListenerHandle;
 pub use open::{OpenError, Options};
 pub use stopped::StoppedNode;
+pub use stored_schema::NodeSchema;
 
 /// A database, standalone or one node of a cluster. It belongs to the process that opened it: a
 /// forked child must open its own. Cheap to clone. When the last clone and the last [`Connection`]

@@ -5,10 +5,11 @@ use std::sync::Arc;
 use quorate_engine::{
     EvolveError, Index, SchemaChangeError, Transaction, Unwritten, dictionary_digest,
 };
-use quorate_schema::{ClassId, Dictionary};
+use quorate_schema::{ClassId, Dictionary, SchemaPlan};
 
 use super::Database;
-use crate::runtime::{expect_programs_kept, unavailable};
+use crate::replica::expect_applications_kept;
+use crate::runtime::unavailable;
 use crate::wire::guest::Change;
 
 impl Database {
@@ -65,6 +66,28 @@ impl Database {
         self.change_schema_if(reader.dictionary(), to, Some(condition))
     }
 
+    /// Carries out `from.plan_for(schema)`, as `quorate schema apply` does. It blocks as
+    /// [`Database::change_schema`] does.
+    ///
+    /// # Errors
+    ///
+    /// As [`Database::change_schema`]. After `Stale`, make the plan again.
+    #[doc(hidden)]
+    pub fn apply_schema(
+        &self,
+        from: &Dictionary,
+        plan: &SchemaPlan,
+    ) -> Result<Index, SchemaChangeError> {
+        if !plan.diff.is_applicable() {
+            return Err(EvolveError::Refused(plan.diff.clone()).into());
+        }
+        if !plan.has_changes() {
+            return Ok(self.visible_index());
+        }
+        let stamp = getrandom::u64().map_err(|error| unavailable(error.to_string()))?;
+        self.change_schema_to(from, plan.stamped(from, stamp).ok_or_else(too_long)?, None)
+    }
+
     fn change_schema_if(
         &self,
         from: &Dictionary,
@@ -115,7 +138,7 @@ impl Database {
         }
         match self.log_writer() {
             Some(log_writer) => {
-                expect_programs_kept(from, &wanted)?;
+                expect_applications_kept(from, &wanted)?;
                 log_writer.switch_schema_if(digest, Arc::new(wanted), condition)
             }
             None => self.applier().switch_schema_standalone_if(

@@ -68,6 +68,12 @@ impl Database {
         Some(self.guest()?.request_queue.status(self.visible_index()))
     }
 
+    /// The `timeout` of a guest or worker.
+    #[doc(hidden)]
+    pub fn guest_timeout(&self) -> Option<std::time::Duration> {
+        Some(self.guest()?.request_queue.timeout)
+    }
+
     /// Lets this database's guests with the role writer ask `service`, which replaces an earlier
     /// one of this name. It runs in the thread that serves the guest, so it must be quick. It must
     /// not trust the bytes, nor own a handle of this database, which would then never close.

@@ -92,7 +92,7 @@ use wakeups::arrivals::ArrivalBatcher;
 use wakeups::linger::Linger;
 use wakeups::loop_loan::Lone;
 
-pub(crate) use schema_change::{expect_programs_kept, unavailable};
+pub(crate) use schema_change::unavailable;
 pub(crate) use settings::bind;
 pub(crate) use shared::Shared;
 pub(crate) use start::{Birth, Kept};

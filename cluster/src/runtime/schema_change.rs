@@ -2,6 +2,7 @@
 //! program, or one that works for a guest. The listener must never call these functions.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use quorate_engine::{
@@ -11,7 +12,7 @@ use quorate_schema::{ClassId, Dictionary};
 
 use super::Shared;
 use crate::fresh::Freshness;
-use crate::replica::{ChangeRequest, Progress};
+use crate::replica::{ChangeRequest, Progress, expect_applications_kept};
 use crate::status::ClusterMember;
 use crate::wire::guest::Change;
 
@@ -39,7 +40,10 @@ impl Shared {
         if has_older && condition.is_some() {
             return Err(unavailable("a node runs an older release; upgrade it".into()));
         }
-        expect_programs_kept(from, &wanted)?;
+        // A served node also asks whether any other has an application, which needs their reports.
+        if !self.is_served.load(Ordering::Relaxed) {
+            expect_applications_kept(from, &wanted)?;
+        }
         // An older node knows the thing by its first name only. If it dropped the thing and made
         // another of that name, the new name would pass to that one.
         if has_older && from.has_renames_in(&wanted) {
@@ -79,21 +83,6 @@ impl Shared {
             None => Err(unavailable("the node has stopped".into())),
         }
     }
-}
-
-/// Refuses a change that a program would undo, or not understand, when it next opens the data.
-pub(crate) fn expect_programs_kept(
-    from: &Dictionary,
-    wanted: &Dictionary,
-) -> Result<(), SchemaChangeError> {
-    let reason = if let Some(name) = from.declared_loss(wanted) {
-        format!("{name} is declared in an application's schema. Drop it there")
-    } else if let Some(name) = from.declared_rename(wanted) {
-        format!("{name} is declared in an application's schema. Rename it there, with `was`")
-    } else {
-        return Ok(());
-    };
-    Err(SchemaChangeError::Unsupported { reason })
 }
 
 pub(crate) fn unavailable(reason: String) -> SchemaChangeError {

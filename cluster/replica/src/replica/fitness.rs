@@ -31,6 +31,11 @@ impl Node {
         !self.settings.has_program || self.fitness.values().any(|peer| !peer.has_program)
     }
 
+    /// A listed node that runs an application, or may: it has not said otherwise.
+    pub(super) fn node_with_application(&self) -> Option<NodeId> {
+        self.member_list.iter().map(|(id, _)| id).find(|id| self.level(*id) == Level::MAX)
+    }
+
     /// The level of this node, or of another one as it last reported it.
     pub(super) fn level(&self, id: NodeId) -> Level {
         if id == self.identity().node {

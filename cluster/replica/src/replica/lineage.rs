@@ -13,6 +13,7 @@
 //! * If each dictionary has something that the other lacks, the application gets a dictionary that
 //!   combines both, if there is one ([`Dictionary::with_branch`]).
 //! * Any other application is refused.
+//! * The file of a served node counts as an application, but for what was dropped since.
 //!
 //! The cluster's dictionary keeps the first name of each item, even if newer applications rename
 //! it, and each node shows its application the names that the application knows. So a rename
@@ -45,7 +46,7 @@ pub struct Lineage {
 
 /// How an application's dictionary relates to the cluster's.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum Verdict {
+pub enum Verdict {
     /// The application can work with the cluster's dictionary.
     Fits,
     /// The application needs more than the cluster's dictionary has. This dictionary serves it, and
@@ -67,7 +68,7 @@ impl Lineage {
     /// The state after a schema change to `wanted`, if that is newer and was not adopted before.
     /// Also returns the dictionary for converting records, which marks the dropped items. All nodes
     /// must decide this alike, including those of the first release.
-    pub(super) fn next(&self, wanted: &Dictionary) -> Option<(Self, Dictionary)> {
+    pub fn next(&self, wanted: &Dictionary) -> Option<(Self, Dictionary)> {
         let diff = self.dictionary.diff(wanted);
         if self.was_taken(wanted) || diff.is_empty() || !diff.is_applicable() {
             return None;
@@ -86,8 +87,33 @@ impl Lineage {
         self.brought.last().copied().unwrap_or_default()
     }
 
-    /// Compares an application's dictionary with the cluster's.
-    pub(super) fn judge(&self, application: &Dictionary) -> Verdict {
+    /// Compares an application's dictionary, or a served node's file, with the cluster's.
+    pub fn judge(&self, application: &Dictionary) -> Verdict {
+        let data = &*self.dictionary;
+        let application = &*application.asked_of(data);
+        match self.judge_declarations(application) {
+            Verdict::Refused(diff) if application.is_file() => {
+                self.judge_partial_file(application).unwrap_or(Verdict::Refused(diff))
+            }
+            verdict => verdict,
+        }
+    }
+
+    /// A served node inserts no records by its file, so that may leave out any field.
+    fn judge_partial_file(&self, file: &Dictionary) -> Option<Verdict> {
+        let (data, file) = (&*self.dictionary, &*file.in_words_of(&self.dictionary));
+        if data.serves(file) {
+            return Some(Verdict::Fits);
+        }
+        let wanted = data.with_newer(file).filter(|wanted| {
+            !data.may_be_renamed_in(file)
+                && wanted.serves(file)
+                && data.diff(wanted).is_applicable()
+        });
+        Some(Verdict::Wants(Box::new(self.not_taken(file, wanted?)?)))
+    }
+
+    fn judge_declarations(&self, application: &Dictionary) -> Verdict {
         let data = &*self.dictionary;
         if let Some(refusal) = data.confusion_with(application) {
             return Verdict::Refused(refusal);
@@ -138,6 +164,13 @@ impl Lineage {
             applications.iter().map(|one| one.in_words_of(&self.dictionary)).collect();
         let applications: Vec<&Dictionary> = words.iter().map(|words| &**words).collect();
         self.not_taken(applications.first()?, self.dictionary.reduced_to(&applications)?)
+    }
+
+    /// As [`Lineage::without_unused`] for served nodes, which remove only what a `drop` names.
+    pub(super) fn without_dropped(&self, files: &[&Dictionary]) -> Option<Dictionary> {
+        let wanted = self.dictionary.without_drops_of(files)?;
+        let mut all = std::iter::successors(Some(wanted), Dictionary::with_another_event);
+        all.find(|one| !self.was_taken(one))
     }
 
     fn was_taken(&self, dictionary: &Dictionary) -> bool {

@@ -95,7 +95,7 @@ pub use clocks::{CLOCK_FRESH_MS, ClusterTime};
 pub use founder::HeldBackup;
 pub use holders::{Holder, Holders, LEASE_MS, LEASE_WAIT_MS};
 pub use job::{Job, Worked};
-pub use lineage::Lineage;
+pub use lineage::{Lineage, Verdict as SchemaVerdict};
 pub use member::DIGEST_INTERVAL;
 pub use member_list::{MemberList, MemberListChange, MemberListError, MemberListNode};
 pub use message::{
@@ -105,7 +105,7 @@ pub use message::{
 pub use preparation::{Preparation, Prepared};
 pub use register::{NoRecord, Record};
 pub use rollback::{DiskReport, Memory, Provenance, Seen, Trust};
-pub use schema_change::{ChangeRequest, Progress};
+pub use schema_change::{ChangeRequest, Progress, expect_applications_kept};
 pub use schema_features::has_default_now;
 pub use stored::{Checkpoint, Persist, Stored, StoredLog};
 

@@ -175,13 +175,17 @@ impl Node {
         let member_list =
             member_list.without(|id| settings.addresses.get(id).is_some_and(String::is_empty));
         let rollback = Rollback::new(&settings);
+        let brought = match settings.has_program || dictionary.is_file() {
+            true => Arc::clone(&dictionary),
+            false => Arc::new(Dictionary::clone(&dictionary).into_file(Default::default())),
+        };
         Self {
             member_list,
             epoch: Epoch::default(),
             settings,
             applier: Engine::new(applier),
             lineage: Lineage::new(Arc::clone(&dictionary)),
-            brought: dictionary,
+            brought,
             schema_settled: false,
             preparations: Preparations::default(),
             links: BTreeMap::new(),
@@ -244,11 +248,7 @@ impl Node {
         if self.settings.has_program || self.brought.name() == cluster.name() {
             return;
         }
-        let declared = |of: &Dictionary| format!("declare database {};", of.name());
-        let text = self.brought.to_ddl().replacen(&declared(&self.brought), &declared(cluster), 1);
-        if let Ok(renamed) = Dictionary::parse(&text) {
-            self.brought = Arc::new(renamed);
-        }
+        self.brought = Arc::new(Dictionary::clone(&self.brought).with_name(cluster.name()));
     }
 
     /// How many bytes of applied entries are kept for followers that fall behind. A follower that

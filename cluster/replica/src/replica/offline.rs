@@ -9,7 +9,7 @@ use quorate_schema::Dictionary;
 use quorate_schema::bytes::Malformed;
 
 use super::calls::Line;
-use super::lineage::parse;
+use super::lineage::{Lineage, parse};
 use super::message::ImageHead;
 use super::stored::Stored;
 use super::window::{Item, items};
@@ -56,6 +56,22 @@ impl Stored {
             }
         }
         (self.last, self.head.last_term) = (entry.index, entry.term);
+        Ok(())
+    }
+}
+
+impl Lineage {
+    /// Follows the schema changes in an entry, as if the records allowed each.
+    pub fn follow(&mut self, entry: &Entry) -> Result<(), Malformed> {
+        let Body::Window { payload, .. } = &entry.body else { return Ok(()) };
+        for item in items(payload)? {
+            if let Item::Dictionary(text) = item
+                && let Some((next, _)) =
+                    self.next(&parse(text).ok_or(malformed("an invalid schema"))?)
+            {
+                *self = next;
+            }
+        }
         Ok(())
     }
 }

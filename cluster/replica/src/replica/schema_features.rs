@@ -8,6 +8,8 @@
 //! running application's change also spares older guests, and is never held back for a node that
 //! fails later: SQL repeats a refused change without the suffix.
 //!
+//! **`uuid` and `decimal`** came with 0.3 too, and have the capability of key suffixes.
+//!
 //! **The default `now`** is read by all releases, but before 0.2.0-2 as a time in 2262. A
 //! field gets it only if no node is known to be that old. Clusters exist that have both such a
 //! field and such a node, and may need its vote. So no node is shut out, a schema from a disk or a
@@ -82,7 +84,7 @@ impl SchemaGate {
             return false;
         }
         node.who_may_lack_features(wanted).is_none()
-            && !(wanted.has_key_suffixes() && node.linked_without(READS_KEY_SUFFIXES).is_some())
+            && !(wanted.needs_0_3() && node.linked_without(READS_KEY_SUFFIXES).is_some())
     }
 
     fn warn_of_held_change(&mut self, node: &Node, id: NodeId) {
@@ -105,7 +107,7 @@ pub fn has_default_now(dictionary: &Dictionary) -> bool {
 /// The capability that a reader of the schema needs. A release that has it has the earlier ones.
 fn newest_feature(dictionary: &Dictionary) -> Option<u64> {
     let earlier = dictionary.has_new_words().then_some(READS_SCHEMA_FEATURES);
-    dictionary.has_key_suffixes().then_some(READS_KEY_SUFFIXES).or(earlier)
+    dictionary.needs_0_3().then_some(READS_KEY_SUFFIXES).or(earlier)
 }
 
 impl Replica {
@@ -141,7 +143,7 @@ impl Node {
 
     /// Checks a running application's change before it is sent for the first time.
     pub(super) fn check_schema_change(&self, wanted: &Dictionary) -> Result<(), SchemaChangeError> {
-        self.check_first_suffix(wanted)?;
+        self.check_features_of_0_3(wanted)?;
         let reason = if let Some(id) = self.who_may_lack_features(wanted) {
             format!(
                 "node {id} is unreachable or runs an older release. Expiry rules and nocase, \
@@ -164,26 +166,30 @@ impl Node {
 
     /// The refusal is `Unsupported`, as that of an older node to its guest. So a caller can tell it
     /// from a lost quorum, where a second try would only wait again.
-    fn check_first_suffix(&self, wanted: &Dictionary) -> Result<(), SchemaChangeError> {
-        const NEED: &str = "An index that ends with the table's key needs 0.3 everywhere";
-        if !self.adds_first_suffix(wanted) {
+    fn check_features_of_0_3(&self, wanted: &Dictionary) -> Result<(), SchemaChangeError> {
+        let adds_types = wanted.has_text_types() && !self.lineage.dictionary.has_text_types();
+        if !self.needs_0_3_first(wanted) {
             return Ok(());
         }
+        let need = match adds_types {
+            true => "The types uuid and decimal need 0.3 everywhere",
+            false => "An index that ends with the table's key needs 0.3 everywhere",
+        };
         let reason = if let Some(id) = self.possibly_without(READS_KEY_SUFFIXES) {
             format!(
-                "node {id} is unreachable or runs an older release. {NEED}. Start or upgrade node \
+                "node {id} is unreachable or runs an older release. {need}. Start or upgrade node \
                  {id}"
             )
         } else if let Some(id) = self.peers.host_of_older_guest {
-            format!("a guest of node {id} runs an older release. {NEED}. Upgrade the guest")
+            format!("a guest of node {id} runs an older release. {need}. Upgrade the guest")
         } else {
             return Ok(());
         };
         Err(SchemaChangeError::Unsupported { reason })
     }
 
-    fn adds_first_suffix(&self, wanted: &Dictionary) -> bool {
-        wanted.has_key_suffixes() && !self.lineage.dictionary.has_key_suffixes()
+    fn needs_0_3_first(&self, wanted: &Dictionary) -> bool {
+        wanted.needs_0_3() && !self.lineage.dictionary.needs_0_3()
     }
 
     /// Names the nodes that misread the cluster's schema, after a handshake or a schema change.
@@ -215,7 +221,7 @@ impl Node {
     /// A listed node that keeps the cluster from the first use of a feature: it is older, or down.
     pub(super) fn who_may_not_read(&self, wanted: &Dictionary) -> Option<NodeId> {
         let older = self.possibly_without(READS_KEY_SUFFIXES);
-        older.filter(|_| self.adds_first_suffix(wanted)).or(self.who_may_lack_features(wanted))
+        older.filter(|_| self.needs_0_3_first(wanted)).or(self.who_may_lack_features(wanted))
     }
 
     /// The same for the features of 0.2 only.

@@ -26,7 +26,7 @@ use super::replay::KEEP_BYTES;
 use super::slot::{Slot, open_slots};
 use super::{Past, Storage, StorageParams, doubt, memory, promise};
 use crate::logging::warn;
-use crate::replica::{ImageHead, Memory, Stored};
+use crate::replica::{ImageHead, Lineage, Memory, Stored};
 
 impl Storage {
     /// Opens a node's disk, also if nothing is stored yet. Reads the whole log; blocks for as long
@@ -222,6 +222,28 @@ impl Storage {
             why: "none can be read".into(),
         })?;
         Ok(Dictionary::clone(&head.lineage.dictionary))
+    }
+
+    /// The schema at the end of the log, found without reading any record. None without a
+    /// checkpoint. The end may be torn, since the node may be running.
+    pub fn lineage(&self) -> Option<Lineage> {
+        let (label, ImageHead { mut lineage, .. }) = self.newest_head()?;
+        let entries = self.log.entries(label.last.next().0).map_while(|read| {
+            let (index, term, bytes) = read.ok()?;
+            decode_entry(self.life.generation, EntryIndex(index), Term(term), &bytes).ok()?
+        });
+        for entry in entries {
+            lineage.follow(&entry).ok()?;
+        }
+        Some(lineage)
+    }
+
+    /// Puts the records into an empty database, whoever has the data directory open.
+    pub fn read_records(&mut self, applier: &Applier) -> Result<Stored, DurableError> {
+        let own = Arc::clone(applier.dictionary());
+        let mut stored = self.install_newest(applier)?;
+        self.read_entries(&mut stored, (applier, &own))?;
+        Ok(stored)
     }
 
     fn refuse_contradicted(&self) -> Result<(), DurableError> {

@@ -42,7 +42,7 @@ use quorate_schema::Dictionary;
 
 use crate::recency::Recency;
 use crate::transport::Watch;
-use crate::wire::guest::Visit;
+use crate::wire::guest::{Visit, stored_names};
 use receiver::Receiver;
 
 pub use backup::ClusterBackup;
@@ -70,10 +70,21 @@ impl Guest {
         address: &str,
         options: GuestOptions,
     ) -> Result<(quorate_engine::Database, Arc<Self>), GuestError> {
-        let visit = Visit { classes: options.classes.clone(), ..Visit::default() };
-        let found = search::first(address, &options, &visit)?;
+        let mut visit = Visit { classes: options.classes.clone(), ..Visit::default() };
+        let found = match (search::first(address, &options, &visit), &options.schema) {
+            // The node may not have the application's name for a class yet, but has its first one.
+            (Err(error @ GuestError::UnknownClass { .. }), Some(schema)) => {
+                let first = |name: String| {
+                    stored_names(schema, std::slice::from_ref(&name)).pop().unwrap_or(name)
+                };
+                visit.classes = visit.classes.map(|all| all.into_iter().map(first).collect());
+                search::first(address, &options, &visit).map_err(|_| error)?
+            }
+            (found, _) => found?,
+        };
         let broken = |why| GuestError::Broken { addr: found.address.clone(), why };
         let dictionary = copy::parse(&found.admitted.ddl).map_err(|why| broken(why.to_string()))?;
+        let dictionary = dictionary.for_client(options.schema.as_deref());
         let (watch, waker) = Watch::new().map_err(GuestError::Io)?;
         let request_queue = Arc::new(RequestQueue::new(waker, &options));
         let (name, params) = (&found.admitted.name, options.database.clone());

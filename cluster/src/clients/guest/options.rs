@@ -1,8 +1,10 @@
 //! How a guest visits a cluster.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_engine::DatabaseParams;
+use quorate_schema::Dictionary;
 
 use crate::cancel::Canceller;
 use crate::credentials::Credentials;
@@ -23,6 +25,8 @@ pub struct GuestOptions {
     pub(super) addresses: Option<Vec<String>>,
     pub(super) database: DatabaseParams,
     pub(super) canceller: Option<Canceller>,
+    pub(super) schema: Option<Arc<Dictionary>>,
+    pub(super) first_addresses: Vec<String>,
 }
 
 impl Default for GuestOptions {
@@ -38,6 +42,8 @@ impl Default for GuestOptions {
             addresses: None,
             database: DatabaseParams::default().with_half_of_memory(),
             canceller: None,
+            schema: None,
+            first_addresses: Vec::new(),
         }
     }
 }
@@ -106,6 +112,23 @@ impl GuestOptions {
     #[must_use]
     pub fn with_addresses<S: Into<String>>(mut self, others: impl IntoIterator<Item = S>) -> Self {
         self.addresses = Some(others.into_iter().map(Into::into).collect());
+        self
+    }
+
+    /// Further nodes that `visit` tries in turn. Unlike [`GuestOptions::with_addresses`] they do
+    /// not replace the cluster's list.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_first_addresses(mut self, others: Vec<String>) -> Self {
+        self.first_addresses = others;
+        self
+    }
+
+    /// Shows the data under the names of this schema, however it is renamed.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_names_of(mut self, schema: Arc<Dictionary>) -> Self {
+        self.schema = Some(schema);
         self
     }
 

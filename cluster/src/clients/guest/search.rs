@@ -44,7 +44,8 @@ pub(super) fn first(
 ) -> Result<Found, GuestError> {
     let ask = |address: &str| ask(address, options.timeout, &options.credentials, visit);
     ask(address).or_else(|error| {
-        options.addresses.iter().flatten().find_map(|other| ask(other).ok()).ok_or(error)
+        let mut others = options.first_addresses.iter().chain(options.addresses.iter().flatten());
+        others.find_map(|other| ask(other).ok()).ok_or(error)
     })
 }
 

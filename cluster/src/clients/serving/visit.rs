@@ -1,13 +1,14 @@
 //! The task that serves one guest: it admits the guest, passes its requests in, and sends it an
 //! image and the commits after that.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::{Arc, Weak};
 use std::task::Waker;
 use std::time::{Duration, Instant};
 
 use quorate_engine::Applier;
-use quorate_schema::Dictionary;
+use quorate_schema::{ClassDef, Dictionary};
 use tracing::info;
 
 use super::feed::{Feed, TAKES_A_STEP};
@@ -247,6 +248,8 @@ impl Host {
     pub(super) fn expect_readable(&self, dictionary: &Dictionary) -> Result<(), String> {
         let feature = if dictionary.has_new_words() && !self.knows_schema_features {
             "expiry rules or nocase, vector, prefix or spatial indexes"
+        } else if dictionary.has_text_types() && !self.knows_key_suffixes {
+            "the type uuid or decimal"
         } else if dictionary.has_key_suffixes() && !self.knows_key_suffixes {
             "an index that ends with its table's key"
         } else {
@@ -322,10 +325,19 @@ fn admit(host: &Host, visit: &Visit, (cluster_id, standing): (Option<u128>, Stan
     let classes = match &visit.classes {
         Some(names) if visit.holds.is_none() => {
             let known: Vec<_> = dictionary.live_classes().map(|it| it.name.clone()).collect();
-            if let Some(name) = names.iter().find(|name| !known.contains(name)) {
-                return FromNode::UnknownClass { name: name.clone(), known };
+            let stored = dictionary.as_stored();
+            let find = |name: &String| {
+                let is_it = |class: &&ClassDef| class.name == *name;
+                let class =
+                    dictionary.live_classes().find(is_it).or(stored.live_classes().find(is_it));
+                class.map(|it| it.id).ok_or_else(|| name.clone())
+            };
+            match names.iter().map(find).collect::<Result<BTreeSet<_>, _>>() {
+                Ok(ids) => Some(
+                    ids.iter().map(|id| stored.classes()[id.0 as usize].name.clone()).collect(),
+                ),
+                Err(name) => return FromNode::UnknownClass { name, known },
             }
-            Some(stored_names(dictionary, names))
         }
         classes => classes.clone(),
     };

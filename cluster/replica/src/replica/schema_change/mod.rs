@@ -17,7 +17,8 @@
 //! less than the cluster has reports that application's dictionary to the leader. Once all nodes of
 //! the cluster have reported, the leader logs a dictionary without the items that none of them
 //! needs. Nodes of the first release do not report, so nothing is dropped while one is listed. A
-//! leader without an application drops nothing either.
+//! leader without an application drops only what a `drop` names, once all nodes run 0.3: older
+//! served nodes never carried out a drop, and report those that have been pending for long.
 //!
 //! The request has no id and is repeated until its node sees the effect. Logging it twice does no
 //! harm, since a dictionary that was adopted before is not newer. The records can make a schema
@@ -43,6 +44,7 @@ use super::message::RefusalReason;
 use super::node::Node;
 use super::schema_features::SchemaGate;
 use super::view::View;
+use crate::capabilities::READS_KEY_SUFFIXES;
 use crate::error::ClusterError;
 use crate::logging::warn;
 use preparing::{Plan, tell_refusal};
@@ -50,7 +52,7 @@ use request::CHANGE;
 
 pub(super) use notice::is_notice;
 pub(super) use preparing::result_for_leader;
-pub use request::{ChangeRequest, Progress};
+pub use request::{ChangeRequest, Progress, expect_applications_kept};
 
 /// How often a node repeats its request to one leader, ms: a schema may be long.
 const REPEAT_MS: Ticks = 1000;
@@ -190,11 +192,12 @@ impl SchemaChanges {
             return None;
         }
         self.asked_dictionary = Some((core.term(), node.now));
-        let (data, application) = (&node.lineage.dictionary, &node.brought);
+        let data = &node.lineage.dictionary;
+        let application = node.brought.as_reported(data);
         let words = application.in_words_of(data);
         if !data.serves(&words) {
             // A node of the first release changed the schema and dropped something.
-            if let Verdict::Wants(wanted) = node.lineage.judge(application) {
+            if let Verdict::Wants(wanted) = node.lineage.judge(&node.brought) {
                 return Some(Effect::Ask(wanted.to_ddl().into()));
             }
         } else if data.exceeds(&words) {
@@ -302,8 +305,8 @@ impl SchemaChanges {
         out: &mut Vec<Effect>,
     ) -> Result<(), RefusalReason> {
         let node = view.node;
-        if !node.settings.has_program {
-            return Ok(()); // perhaps no node has one, and all indexes would seem unused
+        if !node.settings.has_program && node.possibly_without(READS_KEY_SUFFIXES).is_some() {
+            return Ok(());
         }
         let (identity, application) = read_application(told).ok_or(RefusalReason::Malformed)?;
         let told = &mut self.applications;
@@ -319,9 +322,14 @@ impl SchemaChanges {
         }
         let others = told.iter().filter(|(identity, _)| identity.node != own);
         let others = others.map(|(_, (_, application))| application);
-        let applications: Vec<&Dictionary> =
-            std::iter::once(&*node.brought).chain(others).collect();
-        if let Some(wanted) = node.lineage.without_unused(&applications) {
+        let own = node.brought.as_reported(&node.lineage.dictionary);
+        let applications: Vec<&Dictionary> = std::iter::once(&*own).chain(others).collect();
+        // If no node has an application, all indexes would seem unused.
+        let wanted = match node.settings.has_program {
+            true => node.lineage.without_unused(&applications),
+            false => node.lineage.without_dropped(&applications),
+        };
+        if let Some(wanted) = wanted {
             // A later report logs it: a node may restart with another application meanwhile.
             self.log_dictionary(view, (&wanted, &wanted.to_ddl()), None, out);
         }

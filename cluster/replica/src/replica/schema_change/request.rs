@@ -19,6 +19,7 @@ use super::super::node::Node;
 use super::super::view::View;
 use super::preparing::tell_refusal;
 use super::{Effect, REFUSALS_KEPT, SchemaChanges};
+use crate::capabilities::READS_KEY_SUFFIXES;
 
 /// The prefix of such a request. It is sent as a `Request::SchemaChange`, which a leader of the
 /// first release refuses because the text is not canonical.
@@ -58,6 +59,62 @@ impl ChangeRequest {
     }
 }
 
+/// Refuses a change that an application would undo, or not understand, when it next opens the data.
+/// After a rename by `schema apply` each application keeps its own names.
+///
+/// # Errors
+/// `Unsupported`, with the first such declaration.
+pub fn expect_applications_kept(
+    from: &Dictionary,
+    wanted: &Dictionary,
+) -> Result<(), SchemaChangeError> {
+    let reason = if let Some(name) = from.declared_loss(wanted) {
+        format!("{name} is declared in an application's schema. Drop it there")
+    } else if let Some(name) = from.declared_rename(wanted).filter(|_| !wanted.is_applied()) {
+        format!("{name} is declared in an application's schema. Rename it there, with `was`")
+    } else {
+        return Ok(());
+    };
+    Err(SchemaChangeError::Unsupported { reason })
+}
+
+/// Refuses a change that this node or another would undo by its schema.
+fn expect_declarations_kept(node: &Node, wanted: &Dictionary) -> Result<(), SchemaChangeError> {
+    let data = &node.lineage.dictionary;
+    let is_served = node.node_with_application().is_none();
+    if is_served && wanted.is_applied() {
+        let has_loss = !wanted.is_as_stored() || data.declared_loss(wanted).is_some();
+        let older = node.possibly_without(READS_KEY_SUFFIXES).filter(|_| has_loss);
+        return older.map_or(Ok(()), |id| {
+            let reason = format!(
+                "node {id} is unreachable or runs an older release, and its schema file could \
+                     undo the change. Start or upgrade node {id}"
+            );
+            Err(SchemaChangeError::Unavailable { reason })
+        });
+    }
+    if !(is_served && data.loses_only_indexes_in(wanted)) {
+        expect_applications_kept(&data.seen_by(&node.brought), wanted)?;
+    }
+    let own = node.brought.asked_of(data);
+    let words = own.in_words_of(data);
+    let is_lost = data.serves(&words) && !wanted.serves(&words);
+    if is_lost || !wanted.is_applied() && data.renames_part_of(wanted, &own) {
+        let reason = match node.settings.has_program {
+            true => {
+                "this node's application declares what you are dropping or renaming, and would \
+                 add it again. Change the application's schema instead"
+            }
+            false => {
+                "this node's schema file declares what you are dropping or renaming, and would \
+                 add it again. Change the file and restart the node first"
+            }
+        };
+        return Err(SchemaChangeError::Unsupported { reason: reason.into() });
+    }
+    Ok(())
+}
+
 /// Reads the first line of a request, after [`CHANGE`].
 fn read_head(head: &str) -> Option<(u128, Option<Unwritten>)> {
     let (from, condition) = match head.splitn(3, ' ').collect::<Vec<_>>()[..] {
@@ -79,7 +136,6 @@ impl SchemaChanges {
         request: &ChangeRequest,
         asks: bool,
     ) -> ControlFlow<Progress, Option<Effect>> {
-        let data = &node.lineage.dictionary;
         if node.lineage.brought.contains(&request.digest) {
             return Break(Progress::Done(node.applier.applied()));
         }
@@ -98,14 +154,8 @@ impl SchemaChanges {
         {
             return Break(Progress::Refused(SchemaChangeError::Stale));
         }
-        let application = node.brought.in_words_of(data);
-        let is_lost = data.serves(&application) && !request.wanted.serves(&application);
-        if is_lost || data.renames_part_of(&request.wanted, &node.brought) {
-            let reason = "this node's application declares what you are dropping or renaming, and \
-                          would add it again. Change the application's schema instead";
-            return Break(Progress::Refused(SchemaChangeError::Unsupported {
-                reason: reason.into(),
-            }));
+        if let Err(error) = expect_declarations_kept(node, &request.wanted) {
+            return Break(Progress::Refused(error));
         }
         if !request.was_sent.swap(true, Ordering::Relaxed)
             && let Err(error) = node.check_schema_change(&request.wanted)

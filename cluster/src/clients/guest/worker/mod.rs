@@ -44,6 +44,14 @@ impl AttachOptions {
         self
     }
 
+    /// As [`GuestOptions::with_names_of`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_names_of(mut self, schema: Arc<quorate_schema::Dictionary>) -> Self {
+        self.guest = self.guest.with_names_of(schema);
+        self
+    }
+
     /// How long a commit, call or fresh read waits for an owner that is not responding or down, and
     /// for the outcome of a commit whose owner was lost; default 10 s.
     #[must_use]
@@ -112,7 +120,8 @@ impl Guest {
         let (request_queue, is_alone) =
             (Arc::new(RequestQueue::new(waker, &options)), met.offer.node.is_none());
         let link = Arc::new(OwnerLink::new(Arc::clone(&request_queue), name, is_alone));
-        let described = (met.offer.name.as_str(), copy::parse(&met.offer.ddl)?, is_alone);
+        let dictionary = copy::parse(&met.offer.ddl)?.for_client(options.schema.as_deref());
+        let described = (met.offer.name.as_str(), dictionary, is_alone);
         let attachment = Attachment::open(described, options.database, link.clone());
         let attachment = attachment.map_err(|error| match error {
             // Its advice is a smaller segment, which a worker cannot choose.
