@@ -223,6 +223,7 @@ impl Scratch<'_> {
         if ty == Type::Double && numeric::is_declared(&column.ty) {
             marks.add(&name);
         }
+        marks.add_text_type(&name, &column.ty);
         let nullable = !column.is_not_null && column.in_key == 0;
         let default = default.filter(|value| *value != Value::Null);
         Ok(FieldDef { name, ty, nullable, default })

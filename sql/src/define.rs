@@ -177,7 +177,7 @@ impl Session {
                 let rules = expiry::with_fields(rules, |name| {
                     fields.iter().map(|field| &field.name).find(|it| it.eq_ignore_ascii_case(name))
                 })?;
-                (class, Step::Create { fields, indexes, numeric: marks.fields, rules })
+                (class, Step::Create { fields, indexes, marked: marks.fields, rules })
             }
             Definition::DropTable(name) => {
                 (self.changeable(&name)?.class().name.clone(), Step::Drop)
@@ -294,7 +294,7 @@ impl Session {
         let step = Step::Create {
             fields: fields.clone(),
             indexes: vec![],
-            numeric: marks.fields,
+            marked: marks.fields,
             rules: vec![],
         };
         let is_made = self.change_schema(|session, _| {
@@ -369,7 +369,7 @@ fn alteration(
                  no value. Add it without DEFAULT",
             ));
         }
-        return Ok(Some(Step::AddField { field, numeric: marks.fields.clone() }));
+        return Ok(Some(Step::AddField { field, marked: marks.fields.clone() }));
     }
     let is_gone = |at: &usize| now.iter().all(|column| column.name != table.columns[*at].name);
     match (0..table.visible).find(is_gone).map(|at| (at, table.field(at).name.clone())) {
@@ -444,6 +444,9 @@ fn typed(
         let is_numeric = column.declared_type.as_deref().is_some_and(numeric::is_declared);
         if is_numeric && field.ty == Type::Double {
             marks.add(&name);
+        }
+        if let Some(declared) = column.declared_type.as_ref().filter(|_| field.ty == Type::String) {
+            marks.add_text_type(&name, declared);
         }
         fields.push(field);
     }

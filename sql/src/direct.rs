@@ -131,6 +131,10 @@ impl Direct {
             let column = &self.table.columns[*column];
             *part = match term.of(values) {
                 SqlValue::Integer(number) => integer(&column.ty, (*number).into())?,
+                SqlValue::Null => return None,
+                text if column.text_type.is_some() => {
+                    column.convert(&self.table.dictionary, text).ok()?
+                }
                 SqlValue::Text(text) if column.is_text() => Value::Text((**text).to_owned()),
                 _ => return None,
             };
@@ -168,7 +172,9 @@ impl Direct {
         let column = &self.table.columns[at];
         match (&column.ty, value) {
             (Type::Signed(8), SqlValue::Integer(number)) => return Some(Value::Signed(*number)),
-            (Type::String, SqlValue::Text(text)) => return Some(Value::Text((**text).to_owned())),
+            (Type::String, SqlValue::Text(text)) if column.text_type.is_none() => {
+                return Some(Value::Text((**text).to_owned()));
+            }
             (_, SqlValue::Real(number)) if number.is_nan() || column.is_text() => return None,
             (Type::Double, SqlValue::Real(number)) if !column.is_numeric => {
                 return Some(Value::Double(*number));

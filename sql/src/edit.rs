@@ -4,6 +4,7 @@ use quorate::Dictionary;
 use quorate::schema::{FieldDef, NewIndex};
 
 use crate::expiry::Rule;
+use crate::numeric::Marked;
 use crate::{Error, ErrorKind};
 
 type Rules = Vec<Rule>;
@@ -14,14 +15,14 @@ pub(crate) struct Edit {
     pub(crate) step: Step,
 }
 
-/// What happens to the class. `numeric` names the fields that were declared `NUMERIC`.
+/// What happens to the class. `marked` has the fields whose type needs a mark.
 /// `suffix` names the field that the keys of an index end with, if that index can have a suffix.
 #[derive(Clone, Debug)]
 pub(crate) enum Step {
-    Create { fields: Vec<FieldDef>, indexes: Vec<NewIndex>, numeric: Vec<String>, rules: Rules },
+    Create { fields: Vec<FieldDef>, indexes: Vec<NewIndex>, marked: Marked, rules: Rules },
     Drop,
     Rename { new: String },
-    AddField { field: FieldDef, numeric: Vec<String> },
+    AddField { field: FieldDef, marked: Marked },
     DropField { name: String },
     RenameField { name: String, new: String },
     AddIndex { index: NewIndex, suffix: Option<String> },
@@ -59,8 +60,11 @@ impl Edit {
                 Rule::Keep(to) => editor.set_keep(class, to.as_ref().map(|it| (&*it.0, it.1))),
             });
         }
-        if let Step::Create { numeric, .. } | Step::AddField { numeric, .. } = &self.step {
-            editor = numeric.iter().fold(editor, |editor, field| editor.make_numeric(class, field));
+        if let Step::Create { marked, .. } | Step::AddField { marked, .. } = &self.step {
+            editor = marked.iter().fold(editor, |editor, (field, text_type)| match text_type {
+                Some(text_type) => editor.set_text_type(class, field, *text_type),
+                None => editor.make_numeric(class, field),
+            });
         }
         editor.finish().map_err(|error| {
             let message =

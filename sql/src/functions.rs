@@ -74,6 +74,7 @@ pub(crate) fn add(connection: &Connection) -> Result<()> {
         })?;
     }
     crate::addresses::add_functions(connection, flags)?;
+    crate::decimal::add(connection, flags)?;
     connection.create_scalar_function("pi", 0, flags, |_| Ok(PI))?;
     connection.create_scalar_function("regexp", 2, flags, regexp)
 }

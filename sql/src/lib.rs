@@ -46,6 +46,7 @@ mod change;
 mod confined;
 mod context;
 mod convert;
+mod decimal;
 mod declared;
 mod deferred;
 mod define;
@@ -115,6 +116,8 @@ pub use rows::{Column, Row, Rows};
 pub use series::{Series, Values};
 pub use session::Session;
 pub use tables::{IndexInfo, TableInfo};
+#[doc(hidden)]
+pub use tables::{declared_text_type, plan_schema};
 pub use tokens::{is_complete, quote_name, split};
 pub use value::{Params, SqlValue};
 #[doc(hidden)]

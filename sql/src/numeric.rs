@@ -6,7 +6,7 @@
 
 use quorate::Value;
 use quorate::message::Message;
-use quorate::schema::ClassDef;
+use quorate::schema::{ClassDef, TextType};
 
 use crate::SqlValue;
 
@@ -19,11 +19,14 @@ pub(crate) fn is_declared(declared: &str) -> bool {
     ["NUMERIC", "DECIMAL"].iter().any(|known| known.eq_ignore_ascii_case(name))
 }
 
+/// See [`Marks::fields`].
+pub(crate) type Marked = Vec<(String, Option<TextType>)>;
+
 /// The marks that one change of the schema adds to a class.
 pub(crate) struct Marks {
     room: usize,
-    /// The fields that get one.
-    pub(crate) fields: Vec<String>,
+    /// The fields that get one: that of a `uuid` or `decimal`, or else that of a `NUMERIC`.
+    pub(crate) fields: Marked,
     /// The columns that get none, and so are plain `REAL` ones.
     left_out: Vec<String>,
 }
@@ -42,9 +45,15 @@ impl Marks {
 
     pub(crate) fn add(&mut self, field: &str) {
         match self.fields.len() < self.room {
-            true => self.fields.push(field.to_owned()),
+            true => self.fields.push((field.to_owned(), None)),
             false => self.left_out.push(field.to_owned()),
         }
+    }
+
+    /// Marks a field if it was declared `UUID_TEXT` or `DECIMAL_TEXT`.
+    pub(crate) fn add_text_type(&mut self, field: &str, declared: &str) {
+        let text_type = crate::declared_text_type(declared);
+        self.fields.extend(text_type.map(|it| (field.to_owned(), Some(it))));
     }
 
     pub(crate) fn warnings(&self, table: &str) -> Vec<String> {

@@ -52,6 +52,10 @@ pub struct Description {
     /// The positions of parameters, each with what it is compared with.
     #[doc(hidden)]
     pub compared: Vec<(usize, crate::Compared)>,
+    /// The positions of the parameters that meet text or a decimal, so that a driver passes a
+    /// decimal as its digits. True if the parameter is a bound of plain text.
+    #[doc(hidden)]
+    pub as_text: Vec<(usize, bool)>,
 }
 
 pub(crate) struct Prepared {
@@ -160,6 +164,7 @@ impl Prepared {
             columns,
             queries_its_table: false,
             compared: Vec::new(),
+            as_text: Vec::new(),
         };
         Prepared {
             description,

@@ -7,11 +7,13 @@ use std::cell::{Cell, RefCell};
 use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
 
-use quorate::schema::{ClassDef, ClassId, FieldDef, FieldId, IndexDef, IndexForm, Type};
+use quorate::schema::{
+    ClassDef, ClassId, FieldDef, FieldId, IndexDef, IndexForm, SchemaPlan, TextType, Type,
+};
 use quorate::{Database, Dictionary, Lookup, Value};
 
 use crate::casefold::CASEFOLD;
-use crate::convert::{convert, declared_type, integer_range};
+use crate::convert::{convert, declared_type, describe, form, integer_range};
 use crate::matching::{self, Matcher};
 use crate::plan::{Plan, Statistics};
 use crate::sqlite::{ResultColumn, Statement};
@@ -135,6 +137,7 @@ pub(crate) struct TableColumn {
     pub(crate) is_nullable: bool,
     /// It was declared `NUMERIC` or `DECIMAL`.
     pub(crate) is_numeric: bool,
+    pub(crate) text_type: Option<TextType>,
     pub(crate) spot: Option<Spot>,
     /// The same, unless `MATCH` must learn that SQLite reads the column.
     pub(crate) given_spot: Option<Spot>,
@@ -251,10 +254,50 @@ fn address(dictionary: &Dictionary) -> usize {
     std::ptr::from_ref(dictionary).addr()
 }
 
+/// The SQL type of a `uuid` or `decimal`. `UUID` and `DECIMAL` were released with other meanings,
+/// and `TEXT` in the name keeps SQLite from making doubles of the values.
+pub(crate) fn text_type_name(text_type: TextType) -> &'static str {
+    if text_type == TextType::Uuid { "UUID_TEXT" } else { "DECIMAL_TEXT" }
+}
+
+/// What a column of this SQL type holds, if it is a `uuid` or `decimal`.
+pub fn declared_text_type(declared: &str) -> Option<TextType> {
+    let mut all = [TextType::Uuid, TextType::Decimal].into_iter();
+    all.find(|it| text_type_name(*it).eq_ignore_ascii_case(declared))
+}
+
+/// True for a class that belongs to Quorate itself.
 pub(crate) fn is_internal(class: &str) -> bool {
     INTERNAL.contains(&class)
         || class.eq_ignore_ascii_case(quorate::REVOKED_CLASS)
         || HIDDEN.iter().any(|name| name.eq_ignore_ascii_case(class))
+}
+
+/// The plan for applying `schema` to `data`, and its warnings. It is made here, since it spares the
+/// classes that belong to Quorate itself.
+pub fn plan_schema(data: &Dictionary, schema: &Dictionary) -> (SchemaPlan, Vec<String>) {
+    const NAMED_MAX: usize = 8;
+    let mut plan = data.plan_for(schema);
+    if let Some(class) = plan.losers.iter().find(|it| is_internal(it)).cloned() {
+        plan.refuse(&class, "it belongs to Quorate itself; remove that `drop`".to_owned());
+    }
+    let (given, own) = (schema.name(), data.name());
+    let other_name = (given != own)
+        .then(|| format!("the schema declares the database {given}, but this one is {own}"));
+    let left_out = plan.left_out.iter().filter(|it| !is_internal(&it.owner));
+    let mut names: Vec<String> = left_out.map(ToString::to_string).collect();
+    if names.len() > NAMED_MAX {
+        let more = names.split_off(NAMED_MAX).len();
+        names.push(format!("and {more} more"));
+    }
+    let kept = (!names.is_empty()).then(|| {
+        format!(
+            "the database keeps {}, which the schema leaves out. To remove a class or field, name \
+             it in a `drop`; for an index that no schema file declares, run DROP INDEX",
+            names.join(", ")
+        )
+    });
+    (plan, other_name.into_iter().chain(kept).collect())
 }
 
 impl Table {
@@ -529,7 +572,9 @@ impl TableColumn {
         };
         let spot = Spot::of(dictionary, class, path);
         // A pending autoid gets its value only when SQLite reads it.
-        let is_simple = !matches!(ty, Type::Struct(_) | Type::Ref(_) | Type::Autoid);
+        let text_type = dictionary.text_type(class.id, path[0]);
+        let is_simple = !matches!(ty, Type::Struct(_) | Type::Ref(_) | Type::Autoid)
+            && text_type != Some(TextType::Decimal);
         TableColumn {
             name: names.take(&name.join(".")),
             path: path.to_vec(),
@@ -537,6 +582,7 @@ impl TableColumn {
             ty,
             is_nullable: steps.iter().any(|field| field.accepts_null()),
             is_numeric: dictionary.is_numeric(class, path[0]),
+            text_type,
             spot,
             given_spot: spot,
             twin_of: None,
@@ -545,7 +591,20 @@ impl TableColumn {
     }
 
     fn declared_type(&self) -> Cow<'static, str> {
-        if self.is_numeric { "NUMERIC".into() } else { declared_type(&self.ty) }
+        match self.text_type {
+            Some(text_type) => text_type_name(text_type).into(),
+            None if self.is_numeric => "NUMERIC".into(),
+            None => declared_type(&self.ty),
+        }
+    }
+
+    /// The values that it takes, for messages.
+    pub(crate) fn form(&self, dictionary: &Dictionary) -> String {
+        match self.text_type {
+            Some(TextType::Uuid) => "a UUID, as 32 hexadecimal digits".into(),
+            Some(_) => "a decimal number, such as '9.50'".into(),
+            None => form(dictionary, &self.ty),
+        }
     }
 
     /// The position of the field of the class in which the column lies.
@@ -578,6 +637,7 @@ impl TableColumn {
             Type::Time => "time_of_day",
             Type::Unsigned(8) => "unsigned",
             _ if self.twin_of.is_some() => CASEFOLD,
+            _ if self.is_decimal() => crate::decimal::COLLATION,
             _ => "BINARY",
         }
     }
@@ -589,6 +649,17 @@ impl TableColumn {
         dictionary: &Dictionary,
         value: &SqlValue<'_>,
     ) -> Result<Value, String> {
+        if let Some(text_type) = self.text_type.filter(|_| *value != SqlValue::Null) {
+            let stored = match value {
+                SqlValue::Text(text) => text_type.stored(text),
+                SqlValue::Blob(bytes) if !self.is_decimal() => text_type.stored(&json::hex(bytes)),
+                SqlValue::Integer(number) => text_type.stored(&number.to_string()),
+                SqlValue::Real(number) if self.is_decimal() => crate::decimal::of_real(*number),
+                _ => None,
+            };
+            let wrong = || format!("accepts {}, not {}", self.form(dictionary), describe(value));
+            return stored.map(Value::Text).ok_or_else(wrong);
+        }
         convert(dictionary, &self.ty, value).or_else(|why| match value {
             SqlValue::Text(text) if self.is_address() => {
                 crate::address_value(&self.ty, text).ok_or(why)
@@ -603,6 +674,10 @@ impl TableColumn {
 
     pub(crate) fn is_text(&self) -> bool {
         matches!(self.ty, Type::Char(_) | Type::String)
+    }
+
+    pub(crate) fn is_decimal(&self) -> bool {
+        self.text_type == Some(TextType::Decimal)
     }
 
     pub(crate) fn is_real(&self) -> bool {

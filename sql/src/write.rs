@@ -347,7 +347,11 @@ fn value_of(table: &Table, at: usize, argument: Argument<'_>) -> Result<Value, E
         return Err(wrong("does not accept text that is not UTF-8"));
     }
     // In SQLite's own digits, so that the text equals the number in later comparisons.
-    let value = if column.is_text() { argument.with_real_as_text() } else { argument.value() };
+    let value = if column.is_text() && !column.is_decimal() {
+        argument.with_real_as_text()
+    } else {
+        argument.value()
+    };
     let converted = column.convert(&table.dictionary, &value).map_err(|why| wrong(&why))?;
     if column.is_numeric {
         crate::numeric::expect_exact(&value, &converted).map_err(|why| wrong(&why.to_string()))?;

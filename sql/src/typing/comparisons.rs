@@ -47,6 +47,11 @@ fn needs_conversion(typed: &Expression, other: &Expression) -> bool {
     };
     match column.ty {
         _ if matches!(other.form, Form::Row(_) | Form::Query(_)) => false,
+        _ if column.is_decimal() => !other.ty.is_decimal() && !matches!(other.ty, Ty::Null),
+        _ if column.text_type.is_some() => {
+            let is_alike = other.ty.column().is_some_and(|it| it.text_type == column.text_type);
+            !is_alike && (may_be_text || matches!(other.ty.plain(), Ty::Blob))
+        }
         Type::Boolean => may_be_text,
         Type::Enum(_) => match other.ty.plain() {
             Ty::Unknown => !is_column(other), // which would lose its collation
@@ -167,6 +172,7 @@ impl Typer<'_> {
         let mut parts = table.indexes.iter().flat_map(|index| &index.parts);
         let mut names = self.tokens[column.from..column.to].iter().filter_map(|it| it.name());
         if !table.columns[*at].is_text()
+            || table.columns[*at].text_type.is_some()
             || value.to - value.from > 1
             || !parts.any(|part| table.original(part.0) == *at)
             || names.any(|name| name.eq_ignore_ascii_case("excluded")) // which has no affinity
@@ -220,6 +226,14 @@ impl Typer<'_> {
             return;
         }
         let Some(first) = rights.first() else { return };
+        if left.ty.is_decimal() || rights.iter().any(|it| it.ty.is_decimal()) {
+            // `IN` and `BETWEEN` take their collation from the left side.
+            match left.ty {
+                Ty::Integer | Ty::Real => self.enclose_number(left),
+                _ => self.make_decimal(left),
+            }
+            return rights.iter().for_each(|it| self.make_decimal(it));
+        }
         // The left side can have only one form.
         let right = Expression {
             ty: mixture(rights.iter().map(|it| &it.ty)),
@@ -256,6 +270,9 @@ impl Typer<'_> {
     ) {
         for other in others {
             self.compared.extend(other.parameter().zip(compared_with(&typed.ty)));
+            if typed.ty.column().is_some_and(TableColumn::is_text) {
+                self.want_text(other, false);
+            }
             self.doubt(&typed.ty, other);
             if needs_conversion(typed, other) {
                 self.edits.extend(self.converted(&typed.ty, other));

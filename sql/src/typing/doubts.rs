@@ -5,7 +5,7 @@ use quorate::schema::Type;
 
 use super::{Ty, stored};
 use crate::calendar::instant_ns;
-use crate::convert::{declared_type, describe, form};
+use crate::convert::{declared_type, describe};
 use crate::tokens::Token;
 use crate::{Error, ErrorKind, SqlValue};
 
@@ -46,7 +46,9 @@ impl Ty {
     pub(super) fn has_doubts(&self) -> bool {
         self.is_temporal()
             || self.column().is_some_and(|it| {
-                matches!(it.ty, Type::Boolean | Type::Unsigned(4) | Type::Binary(_)) || it.is_json()
+                matches!(it.ty, Type::Boolean | Type::Unsigned(4) | Type::Binary(_))
+                    || it.is_json()
+                    || it.text_type.is_some()
             })
     }
 
@@ -86,7 +88,7 @@ impl Ty {
         if is_sound {
             return Ok(None);
         }
-        let (given, wanted) = (describe(value), form(&table.dictionary, &column.ty));
+        let (given, wanted) = (describe(value), column.form(&table.dictionary));
         let name = &column.name;
         if is_risky && is_date && matches!(value, SqlValue::Text(text) if is_local_date(text)) {
             let text = format!("{given} is ambiguous for {name}. Use {wanted}");

@@ -1,7 +1,10 @@
 //! Reads expressions by SQLite's order of operators, and gives each its type.
 
+use quorate::schema::TextType;
+
 use super::queries::{QUERIES, Relation};
 use super::{Compared, Edit, Origin, Ty, Typer};
+use crate::tables::text_type_name;
 use crate::tokens::Kind;
 
 #[derive(Clone)]
@@ -26,6 +29,11 @@ pub(super) enum Form {
     Row(Vec<Expression>),
     /// A subquery with several columns.
     Query(Box<Relation>),
+    /// A decimal that `decimals` has closed at these tokens.
+    Closed {
+        from: usize,
+        to: usize,
+    },
     Other,
 }
 
@@ -37,10 +45,14 @@ enum Level {
     Equality,
     Order,
     Bits,
-    Arithmetic,
+    Sum,
+    Product,
     Joining,
     Collate,
 }
+
+const ORDERED_AS_TEXT: &str = "a number is compared with a column of text, in which 9.50 is \
+    greater than 20. Write COLLATE decimal after the column, or quote the number";
 
 /// A sign is a token of its own, so the longer operators come first.
 const OPERATORS: &[(&str, Level)] = &[
@@ -65,11 +77,11 @@ const OPERATORS: &[(&str, Level)] = &[
     ("- >", Level::Joining),
     ("&", Level::Bits),
     ("|", Level::Bits),
-    ("+", Level::Arithmetic),
-    ("-", Level::Arithmetic),
-    ("*", Level::Arithmetic),
-    ("/", Level::Arithmetic),
-    ("%", Level::Arithmetic),
+    ("+", Level::Sum),
+    ("-", Level::Sum),
+    ("*", Level::Product),
+    ("/", Level::Product),
+    ("%", Level::Product),
     ("COLLATE", Level::Collate),
 ];
 
@@ -117,6 +129,9 @@ impl Typer<'_> {
     fn above(&mut self, level: Level) -> Option<Expression> {
         let from = self.at;
         let (mut ty, mut form) = self.nested(Self::operand)?;
+        if ty.is_decimal() && !matches!(form, Form::Column { .. } | Form::Closed { .. }) {
+            (ty, form) = self.close_decimal(from);
+        }
         loop {
             let left = Expression { from, to: self.at, ty, form };
             if self.sees(&[",", ")"]) {
@@ -126,12 +141,8 @@ impl Typer<'_> {
                 self.tokens.get(self.at).map_or(0, |it| it.text.as_bytes()[0].to_ascii_uppercase());
             (ty, form) =
                 match OPERATORS.iter().find(|it| it.0.as_bytes()[0] == next && self.take(it.0)) {
-                    Some(&(_, Level::Collate)) if level < Level::Collate => {
-                        self.name().map(|_| (left.ty.clone(), left.passed_on()))?
-                    }
-                    Some(&(sign, own)) if level < own => {
-                        (self.operation(&left, sign, own)?, Form::Other)
-                    }
+                    Some(&(_, Level::Collate)) if level < Level::Collate => self.collated(&left)?,
+                    Some(&(sign, own)) if level < own => self.operation(&left, sign, own)?,
                     None if level < Level::Equality && self.sees(TESTS) => {
                         self.nested(|it| it.test(&left))?;
                         (Ty::Integer, Form::Other)
@@ -144,15 +155,32 @@ impl Typer<'_> {
         }
     }
 
-    fn operation(&mut self, left: &Expression, sign: &str, level: Level) -> Option<Ty> {
+    /// `COLLATE decimal` makes a decimal of any value.
+    fn collated(&mut self, left: &Expression) -> Option<(Ty, Form)> {
+        if !self.name()?.eq_ignore_ascii_case(crate::decimal::COLLATION) {
+            return Some((left.ty.clone(), left.passed_on()));
+        }
+        self.want_text(left, false);
+        Some(self.close_decimal(left.from))
+    }
+
+    fn operation(&mut self, left: &Expression, sign: &str, level: Level) -> Option<(Ty, Form)> {
         let right = self.above(level)?;
+        let has_decimal = left.ty.is_decimal() || right.ty.is_decimal();
+        if has_decimal && matches!(level, Level::Bits | Level::Sum | Level::Product) {
+            return Some(self.calculate(left, sign, &right));
+        }
+        if level == Level::Order {
+            self.bound_text(left, &right);
+            self.bound_text(&right, left);
+        }
         if matches!(level, Level::Equality | Level::Order) {
             self.compare_by(left, sign, &right);
             self.compare_as_text(left, &right);
             self.compare_as_text(&right, left);
         }
-        Some(match level {
-            Level::Arithmetic => {
+        let ty = match level {
+            Level::Sum | Level::Product => {
                 let parameters = left.parameter().into_iter().chain(right.parameter());
                 self.compared.extend(parameters.map(|at| (at, Compared::Other)));
                 number(&left.ty).or(number(&right.ty))
@@ -161,7 +189,18 @@ impl Typer<'_> {
             Level::Joining if sign == "- >" => Ty::Json,
             Level::Joining => Ty::Text,
             _ => Ty::Integer,
-        })
+        };
+        Some((ty, Form::Other))
+    }
+
+    /// `bound` limits a range of `value`.
+    fn bound_text(&mut self, value: &Expression, bound: &Expression) {
+        if value.ty.column().is_some_and(|it| it.is_text() && !it.is_decimal()) {
+            self.want_text(bound, true);
+            if matches!((&bound.form, &bound.ty), (Form::Literal(_), Ty::Integer | Ty::Real)) {
+                self.warnings.push(ORDERED_AS_TEXT.to_owned());
+            }
+        }
     }
 
     /// Reads what begins with one of [`TESTS`].
@@ -174,6 +213,8 @@ impl Typer<'_> {
             let low = self.above(Level::Logic)?;
             self.expect("AND")?;
             let high = self.above(Level::Equality)?;
+            self.bound_text(left, &low);
+            self.bound_text(left, &high);
             self.compare_as_text(left, &low);
             self.compare_as_text(left, &high);
             self.compare(left, &[low, high]);
@@ -246,7 +287,10 @@ impl Typer<'_> {
                 "(" => return self.parenthesised(),
                 "." => self.operand().map(|_| Ty::Real)?,
                 "+" => self.above(Level::Collate)?.ty,
-                "-" | "~" => number(&self.above(Level::Collate)?.ty),
+                "-" | "~" => match self.above(Level::Collate)? {
+                    value if value.ty.is_decimal() => return Some(self.negate(at, &value)),
+                    value => number(&value.ty),
+                },
                 _ => return None,
             },
             _ if token.is("NULL") => Ty::Null,
@@ -329,13 +373,18 @@ impl Typer<'_> {
     pub(super) fn window(&mut self) -> Option<()> {
         let has_base = !self.sees(&[")"]) && self.sees_ahead(1, &["PARTITION", "ORDER"]);
         self.at += usize::from(has_base);
+        let mut has_decimal = false;
         while self.take("PARTITION BY") || self.take("ORDER BY") {
-            self.list(Self::ordered)?;
+            has_decimal = self.list(Self::ordered)?.iter().any(|it| it.ty.is_decimal());
         }
-        self.close()
+        let frame = self.at;
+        self.close()?;
+        self.judge_frame(frame, has_decimal);
+        Some(())
     }
 
     fn call(&mut self, name: &str) -> Option<(Ty, Form)> {
+        let from = self.at - 2;
         let arguments = self.arguments()?;
         if self.take("FILTER ( WHERE") {
             self.arguments()?;
@@ -344,6 +393,12 @@ impl Typer<'_> {
             if self.take("(") { self.window()? } else { drop(self.name()?) }
         }
         let is_among = |names: &str| names.split(' ').any(|it| it == name);
+        if arguments.iter().any(|it| it.ty.is_decimal())
+            && let Some(exact) =
+                self.call_with_decimal((from, name), &arguments, is_among(REAL_FUNCTIONS))
+        {
+            return Some(exact);
+        }
         let ty = match (name, &arguments[..]) {
             ("nullif", [first, rest @ ..]) => {
                 self.convert_for(first, rest);
@@ -385,14 +440,20 @@ impl Typer<'_> {
             results.push(self.expression()?);
         }
         subject.inspect(|subject| self.compare(subject, &tested));
-        self.expect("END").map(|()| self.one_of(&results))
+        self.expect("END")?;
+        Some(if self.choose_decimal(&results) { Ty::Decimal } else { self.one_of(&results) })
     }
 
     fn cast(&mut self) -> Option<(Ty, Form)> {
-        let form = self.expression()?.passed_on();
+        let value = self.expression()?;
         self.expect("AS")?;
         let name = self.tokens.get(self.at)?.text.to_ascii_uppercase();
         self.close()?;
+        if name == text_type_name(TextType::Decimal) {
+            self.make_decimal(&value);
+            return Some((Ty::Decimal, Form::Other));
+        }
+        let form = value.passed_on();
         let kinds = [
             ("INT", Ty::Integer),
             ("CHAR", Ty::Text),

@@ -17,6 +17,7 @@
 
 mod collations;
 mod comparisons;
+mod decimals;
 mod doubts;
 mod expressions;
 mod queries;
@@ -24,11 +25,11 @@ mod queries;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use quorate::schema::Type;
+use quorate::schema::{TextType, Type};
 
 use crate::convert::integer_range;
-use crate::prepare::Prepared;
-use crate::tables::{Table, TableColumn};
+use crate::prepare::{Action, Prepared};
+use crate::tables::{Table, TableColumn, text_type_name};
 use crate::tokens::{Kind, Token, parameter_numbers};
 use crate::{Error, ErrorKind, Session, SqlValue, shape};
 pub(crate) use comparisons::{STORED, stored};
@@ -40,6 +41,9 @@ const DEPTH_MAX: usize = 150;
 
 const UNCONVERTED: &str = "the values in this statement's conditions are compared without \
     conversion. Write them exactly as a query returns them";
+
+const INEXACT: &str = "this statement is too complex to calculate exactly with its decimals. \
+    Simplify it, for example with aliases in ORDER BY";
 
 /// What a parameter is compared with. A driver knows which of its values cannot be meant there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,6 +67,8 @@ pub(crate) enum Ty {
     Real,
     Text,
     Blob,
+    /// The result of a calculation with decimals.
+    Decimal,
     /// Values of this column of a class.
     Column(Rc<Table>, usize),
     /// Values of the first type, a column's, among others that may spell such values. The second
@@ -104,7 +110,10 @@ impl Ty {
         ty.is_temporal()
             || matches!(ty, Ty::Unconverted(_))
             || matches!(ty.field_type(), Some(Type::Boolean | Type::Float | Type::Enum(_)))
-            || ty.column().is_some_and(|it| it.is_json() || it.is_address())
+            || matches!(ty, Ty::Decimal)
+            || ty
+                .column()
+                .is_some_and(|it| it.is_json() || it.is_address() || it.text_type.is_some())
     }
 
     /// The column's type of a mixed one.
@@ -132,7 +141,7 @@ impl Ty {
                 Ty::Mixed(both) => both.1.clone(),
                 Ty::Unconverted(plain) => plain.plain(),
                 Ty::Given(_) => Ty::Unknown,
-                Ty::Json => Ty::Text,
+                Ty::Json | Ty::Decimal => Ty::Text,
                 plain => plain.clone(),
             },
             Some(Type::Float | Type::Double) => Ty::Real,
@@ -144,10 +153,11 @@ impl Ty {
 
     /// The type of a value that may come from either.
     fn or(self, other: Ty) -> Ty {
+        let is_alike =
+            |(a, b): (&TableColumn, &TableColumn)| (&a.ty, a.text_type) == (&b.ty, b.text_type);
         let plain = match (self.plain(), other.plain()) {
-            _ if self.column().zip(other.column()).is_some_and(|(a, b)| a.ty == b.ty) => {
-                return self;
-            }
+            _ if self.column().zip(other.column()).is_some_and(is_alike) => return self,
+            _ if self.is_decimal() && other.is_decimal() => return Ty::Decimal,
             (_, Ty::Null) => return self,
             (Ty::Null, _) => return other,
             (Ty::Integer, Ty::Integer) => Ty::Integer,
@@ -196,6 +206,13 @@ struct Typer<'a> {
     doubted: Vec<(usize, Doubt)>,
     /// Likewise, the parameters that are compared with an indexed column of text.
     texts: BTreeSet<usize>,
+    /// Likewise, those that stand for text, each with true if that text is ordered.
+    as_text: Vec<(usize, bool)>,
+    /// The types of the columns that the next `VALUES` is written to.
+    targets: Vec<Ty>,
+    /// Without the edits, the statement would calculate with doubles.
+    has_decimals: bool,
+    writes_decimal: bool,
     /// The tables that were not found. A `WITH` may define them later.
     missed: BTreeSet<String>,
     warnings: Vec<String>,
@@ -214,10 +231,15 @@ impl Session {
     ) -> Result<Prepared, Error> {
         let mut typer = Typer::new(self, tokens, 0);
         typer.is_risky = prepared.description.kind == crate::StatementKind::Write;
-        let result = typer.statement().and_then(|result| result.types());
-        let Typer { has_union, edits, compared, doubted, texts, warnings, refusal, .. } = typer;
-        refusal.map_or(Ok(()), Err)?;
-        if !edits.is_empty() && !matches!(prepared.action, crate::prepare::Action::Define) {
+        let result = typer.statement();
+        let has_rows = matches!(prepared.action, Action::Read(_) | Action::Change(_));
+        let is_lost = result.is_none() && has_rows && typer.may_name_decimal();
+        let result = result.and_then(|result| result.types());
+        let loss = typer.loss_of_decimals(&prepared.action, result.as_deref().unwrap_or_default());
+        let Typer { has_union, has_decimals, edits, warnings, refusal, .. } = typer;
+        let Typer { compared, doubted, texts, as_text, .. } = typer;
+        refusal.or(loss).or(is_lost.then(|| Error::refused(INEXACT))).map_or(Ok(()), Err)?;
+        if !edits.is_empty() && !matches!(prepared.action, Action::Define) {
             let text = edited(sql, tokens, &edits);
             match self.compile_verbatim(&text, &shape::statement(&text)?) {
                 Ok(again) => prepared = Prepared { description: prepared.description, ..again },
@@ -227,6 +249,7 @@ impl Session {
                 {
                     return Err(error);
                 }
+                Err(_) if has_decimals => return Err(Error::refused(INEXACT)),
                 // It refers to an edited expression by its text, as a UNION's ORDER BY may.
                 Err(_) => self.warn(UNCONVERTED),
             }
@@ -239,11 +262,21 @@ impl Session {
                 (column.field_type, column.declared_type) = (None, None);
             }
         }
-        if !compared.is_empty() || !doubted.is_empty() || !texts.is_empty() {
+        for (column, ty) in columns.iter_mut().zip(&prepared.types) {
+            let own = ty.column().and_then(|it| it.text_type);
+            if let Some(text_type) = own.or(ty.is_decimal().then_some(TextType::Decimal)) {
+                column.declared_type = Some(text_type_name(text_type).to_owned());
+            }
+        }
+        if !(compared.is_empty() && doubted.is_empty() && texts.is_empty() && as_text.is_empty()) {
             let (_, numbers) = parameter_numbers(tokens)?;
             let position = |token: usize| numbers[&tokens[token].start] - 1;
             prepared.description.compared =
                 compared.into_iter().map(|(token, with)| (position(token), with)).collect();
+            prepared.description.as_text = as_text
+                .into_iter()
+                .map(|(token, is_ordered)| (position(token), is_ordered))
+                .collect();
             prepared.doubted =
                 doubted.into_iter().map(|(token, doubt)| (position(token), doubt)).collect();
             // A name may stand in other places too.
@@ -294,6 +327,10 @@ impl<'a> Typer<'a> {
             compared: Vec::new(),
             doubted: Vec::new(),
             texts: BTreeSet::new(),
+            as_text: Vec::new(),
+            targets: Vec::new(),
+            has_decimals: false,
+            writes_decimal: false,
             missed: BTreeSet::new(),
             warnings: Vec::new(),
             refusal: None,

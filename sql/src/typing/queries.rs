@@ -155,9 +155,19 @@ impl Typer<'_> {
         let target = self.stored_table(schema.as_deref(), &name);
         let alias = if self.take("AS") { self.name()? } else { name.clone() };
         if is_insert {
-            self.names()?;
+            let names = self.names()?;
+            let targets: Vec<Ty> = match names.is_empty() {
+                true => target.all().map(|(_, ty)| ty).collect(),
+                false => names.iter().map(|it| target.find(it).unwrap_or(Ty::Unknown)).collect(),
+            };
+            self.writes_decimal = targets.iter().any(Ty::is_decimal);
+            if self.sees(&["VALUES"]) {
+                self.targets.clone_from(&targets);
+            }
             if !self.take("DEFAULT VALUES") {
-                self.query(None)?;
+                for (at, value) in self.query(None)?.expressions {
+                    targets.get(at).inspect(|column| self.assign(column, &value));
+                }
             }
         }
         let mut tables = vec![(alias, target.clone())];
@@ -175,8 +185,17 @@ impl Typer<'_> {
     }
 
     fn assignment(&mut self) -> Option<Expression> {
-        while !self.token()?.is("=") {}
-        self.expression()
+        let mut columns = Vec::new();
+        while !self.take("=") {
+            let name = self.token()?.name();
+            let target = &self.scopes.last()?.tables.first()?.1;
+            columns.extend(name.map(|name| target.find(&name).unwrap_or(Ty::Unknown)));
+        }
+        let value = self.expression()?;
+        let values =
+            if let Form::Row(all) = &value.form { all } else { std::slice::from_ref(&value) };
+        columns.iter().zip(values).for_each(|(column, value)| self.assign(column, value));
+        Some(value)
     }
 
     fn with(&mut self) -> Option<()> {
@@ -219,7 +238,9 @@ impl Typer<'_> {
                 let is_union = it.token()?.is("UNION");
                 it.has_union = true;
                 it.take("ALL");
-                let arm = it.arm()?;
+                let mut arm = it.arm()?;
+                it.share_decimals(&mut result, &arm);
+                it.share_decimals(&mut arm, &result);
                 if is_union {
                     let is_text = |ty: &Ty| ty.column().is_some_and(|it| it.is_text());
                     if result.all().zip(arm.all()).any(|(a, b)| a.1.is_temporal() && is_text(&b.1))
@@ -234,6 +255,19 @@ impl Typer<'_> {
             it.named.truncate(outer);
             Some(result)
         })
+    }
+
+    /// Makes decimals of the numbers that stand where another arm has a decimal.
+    fn share_decimals(&mut self, arm: &mut Relation, other: &Relation) {
+        for (at, value) in &arm.expressions {
+            let is_number = !matches!(value.ty.plain(), Ty::Text | Ty::Blob | Ty::Null);
+            let is_wanted = other.columns.get(*at).is_some_and(|it| it.1.is_decimal());
+            if is_number && is_wanted && !arm.columns[*at].1.is_decimal() {
+                self.enclose_number(value);
+                arm.columns[*at].1 = Ty::Decimal;
+                arm.constants.retain(|it| it.0 != *at);
+            }
+        }
     }
 
     /// `EXCEPT` and `INTERSECT` return values of the left side, so only the right is converted.
@@ -274,7 +308,7 @@ impl Typer<'_> {
     }
 
     fn values(&mut self) -> Option<Relation> {
-        let mut result = Relation::default();
+        let (mut result, targets) = (Relation::default(), std::mem::take(&mut self.targets));
         loop {
             let row = self.expression()?;
             let items = if let Form::Row(items) = &row.form {
@@ -282,6 +316,14 @@ impl Typer<'_> {
             } else {
                 std::slice::from_ref(&row)
             };
+            for (column, item) in targets.iter().zip(items) {
+                // A row of one value needs its parentheses.
+                let inner = usize::from(!matches!(row.form, Form::Row(_)));
+                self.assign(
+                    column,
+                    &Expression { from: item.from + inner, to: item.to - inner, ..item.clone() },
+                );
+            }
             let new = (result.columns.len()..items.len())
                 .map(|at| (format!("column{}", at + 1), Ty::Null));
             result.columns.extend(new);

@@ -66,6 +66,7 @@ macro_rules! files {
 files!(
     catalog,
     comparisons,
+    decimals,
     definitions,
     derived,
     guards,

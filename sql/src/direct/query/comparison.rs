@@ -52,8 +52,9 @@ impl Comparison {
         if self.operator == Operator::Like {
             return self.pieces(values).is_some();
         }
+        let column = &table.columns[self.column];
         self.terms.iter().all(|term| match term.of(values) {
-            SqlValue::Text(_) if table.columns[self.column].is_text() => true,
+            SqlValue::Text(_) if column.is_text() && column.text_type.is_none() => true,
             value => self.key(table, value).is_some(),
         })
     }
@@ -138,7 +139,8 @@ impl Comparison {
 
     #[inline]
     fn key(&self, table: &Table, value: &SqlValue<'_>) -> Option<Value> {
-        match (&table.columns[self.column].ty, value) {
+        let column = &table.columns[self.column];
+        match (&column.ty, value) {
             (Type::Signed(8), SqlValue::Integer(number)) => Some(Value::Signed(*number)),
             (Type::Double, SqlValue::Real(number)) if !number.is_nan() => Some((*number).into()),
             (Type::Double, SqlValue::Integer(number)) if is_exact_as_real(*number) => {
@@ -146,6 +148,9 @@ impl Comparison {
             }
             (Type::Binary(_) | Type::Blob, SqlValue::Blob(bytes)) => Some(bytes[..].into()),
             (ty, SqlValue::Integer(number)) => integer(ty, (*number).into()),
+            (_, SqlValue::Text(text)) if column.text_type.is_some() => {
+                column.text_type?.stored(text).map(Value::Text)
+            }
             (ty, SqlValue::Text(text)) => from_text(&table.dictionary, ty, text),
             _ => None,
         }
