@@ -88,7 +88,7 @@ pub(crate) enum Subcommand {
         after_long_help = help::whole(help::CHANGE, help::RECOVER_MORE)
     )]
     Recover(RecoverOptions),
-    /// Compare schema files, or generate C, C++ or Python code from one
+    /// Apply or compare schemas, or generate C, C++ or Python code from one
     Schema(SchemaOptions),
     /// Check the data directory of a closed database, and salvage a damaged one
     #[command(after_help = help::DOCTOR)]
@@ -341,6 +341,8 @@ mod tests {
                 let is_right = ["role", "classes", "user", "force"].contains(&name);
                 // Nor change the code that a build generates.
                 let is_built = command.get_name() == "compile";
+                // It has the options of `query`, and a variable must not make it do nothing.
+                let is_chosen = is_chosen || command.get_name() == "apply";
                 // QUORATE_KEY_FILE names a key of TLS.
                 if name.ends_with("key-file") {
                     continue;

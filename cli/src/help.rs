@@ -139,6 +139,21 @@ pub(crate) const DIFF_MORE: &str = "\
   changes             for each change: within (such as class Airport, or null), old and new (the \
 declaration, or null), if_unique, refused (the reason, or null), lost (the dropped data, or null)";
 
+pub(crate) const APPLY: &str = "\
+Examples:
+  quorate schema apply shop.ddl --node 127.0.0.1:7000
+  quorate schema apply app.models:schema --attach shop --dry-run
+
+It adds, widens and renames, and deletes only what a `drop` names. What the schema leaves out \
+stays. Commits continue meanwhile. The changes are shown first, marked as by `quorate schema diff`.
+
+Exit status:
+  0    the database has the schema now, or with --dry-run can get it
+  1    the change was refused or the node was unreachable; nothing was changed
+  2    invalid arguments or an invalid schema
+  3    the outcome is unknown; run the command again
+  4    the cluster cannot make the change now; nothing was changed";
+
 pub(crate) const DOCTOR: &str = "\
 Each option can also be set by the environment variable shown next to it.
 

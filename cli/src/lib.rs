@@ -74,7 +74,7 @@ fn obey(subcommand: Subcommand, program: &[OsString]) -> u8 {
         Subcommand::Status(options) => operator::status(&options),
         Subcommand::Member(options) => operator::member(&options),
         Subcommand::Recover(options) => operator::recover(&options),
-        Subcommand::Schema(options) => schema::schema(&options),
+        Subcommand::Schema(options) => schema::schema(&options, program),
         Subcommand::Doctor(options) => doctor::run(&options),
         Subcommand::BackupAction(options) => backup::run(&options),
         Subcommand::Key(action) => key::run(&action),

@@ -57,9 +57,9 @@ const CLI: Layers = &[
     &["key", "statements", "whole_file"],
     // The subcommands, each with its options.
     &["compile"],
-    &["demo", "doctor", "lock", "operator", "schema", "zookeeper"],
+    &["demo", "doctor", "lock", "operator", "zookeeper"],
     &["cert", "serve", "source"],
-    &["arbiter", "backup", "transfer"],
+    &["arbiter", "backup", "schema", "transfer"],
     &["sqlite"],
     &["shell"],
     // The grammar of all subcommands, and the program.

@@ -4,7 +4,7 @@
 
 use std::path::Path;
 
-use quorate::schema::{ClassDef, FieldDef, IndexDef, Type};
+use quorate::schema::{ClassDef, FieldDef, IndexDef, TextType, Type};
 use quorate::{Database, Dictionary};
 
 use super::datum::cited;
@@ -186,7 +186,11 @@ fn match_fields(
         }
         name.clone_from(&field.name);
         // Addresses must not be taken for a sign of the file's decimal mark.
-        let ty = if is_address(dictionary, class, field) { &Type::String } else { &field.ty };
+        let ty = match class.field(name).and_then(|(id, _)| dictionary.text_type(class.id, id)) {
+            _ if is_address(dictionary, class, field) => &Type::String,
+            Some(TextType::Decimal) => &Type::Double,
+            _ => &field.ty,
+        };
         column.iter_mut().for_each(|column| column.known = Some(ty.clone()));
         if field.ty == Type::Autoid && !keeps_autoids {
             notes.push(format!(

@@ -6,7 +6,7 @@
 use indicatif::ProgressBar;
 use quorate::message::Message;
 use quorate::released_texts::autoid_cause;
-use quorate::schema::{ClassDef, FieldDef, RecordRef, Type};
+use quorate::schema::{ClassDef, FieldDef, RecordRef, TextType, Type};
 use quorate::{
     Access, CommitError, Connection, Database, Dictionary, Error, Handle, Isolation, Transaction,
     Value, ValueError,
@@ -69,6 +69,7 @@ struct Bound<'a> {
     is_exact: bool,
     /// A prefix index reads the field as an IP address.
     is_address: bool,
+    text_type: Option<TextType>,
 }
 
 type Fields<'a> = Vec<Bound<'a>>;
@@ -114,6 +115,7 @@ impl Load<'_> {
                 field,
                 is_exact,
                 is_address: is_address(dictionary, class, field),
+                text_type: dictionary.text_type(class.id, id),
             });
         }
         Ok(fields)
@@ -127,14 +129,15 @@ impl Load<'_> {
         key: Option<&Key<'_>>,
     ) -> Result<Vec<(&'f str, Value)>, Message> {
         let empty = Datum::Cell { text: String::new(), is_quoted: false };
-        let value = |&Bound { target, field, is_exact, is_address }: &Bound<'f>| {
+        let value = |&Bound { target, field, is_exact, is_address, text_type }: &Bound<'f>| {
             let datum = row.cells.get(target.column).unwrap_or(&empty);
             let is_key = key.is_some_and(|key| key.field.name == field.name);
             if (is_key || field.ty == Type::Autoid) && values::is_empty(field, datum) {
                 return Ok((field.name.as_str(), Value::Null));
             }
             let address = is_address.then(|| values::address(field, datum)).flatten();
-            let value = address
+            let typed = text_type.map(|it| values::typed_text(field, it, datum, target.style));
+            let value = (address.or(typed))
                 .unwrap_or_else(|| values::field_value(transaction, field, datum, target.style));
             let value = value.and_then(|value| match is_exact {
                 true => values::exact(field, datum, target.style, value),

@@ -4,7 +4,7 @@
 //! nothing in another database.
 
 use quorate::message::Message;
-use quorate::schema::{ClassDef, ClassId, FieldDef, IndexDef, IndexPart, Type, calendar};
+use quorate::schema::{ClassDef, ClassId, FieldDef, IndexDef, IndexPart, TextType, Type, calendar};
 use quorate::{Dictionary, Handle, Reference, Transaction, Value};
 use quorate_sql::SqlValue;
 
@@ -65,10 +65,7 @@ pub(super) fn field_value(
         (Datum::Missing, None) if is_text || matches!(field.ty, Type::Vector(_)) => {
             Ok(transaction.dictionary().initial_value(field))
         }
-        _ => {
-            Err(format!("{} needs a value: it cannot be null and has no default", field.name)
-                .into())
-        }
+        _ => Err(needs_value(field)),
     }
 }
 
@@ -81,6 +78,34 @@ pub(super) fn address(field: &FieldDef, datum: &Datum) -> Option<Result<Value, M
     };
     let is_like_one = text.contains(':') || text.matches('.').count() > 1;
     is_like_one.then(|| quorate_sql::address_value(&field.ty, text.trim()).ok_or_else(wrong))
+}
+
+/// The value of a `uuid` or `decimal` field. Unlike plain text, it is never the empty text.
+pub(super) fn typed_text(
+    field: &FieldDef,
+    text_type: TextType,
+    datum: &Datum,
+    style: Style,
+) -> Result<Value, Message> {
+    let text = datum.text();
+    let text = text.trim();
+    if text.is_empty() || matches!(datum, Datum::Missing | Datum::Null) || means_null(text) {
+        return match &field.default {
+            Some(default) if *datum == Datum::Missing || !field.nullable => Ok(default.clone()),
+            _ if field.nullable => Ok(Value::Null),
+            _ => Err(needs_value(field)),
+        };
+    }
+    let plain = match text_type {
+        TextType::Decimal => numbers::plain(text, style.decimal_of(datum)),
+        _ => Some(text.to_owned()),
+    };
+    let wrong = || Message::new(format!("{} is not a {}", cited(text), text_type.word()));
+    plain.and_then(|it| text_type.stored(&it)).map(Value::Text).ok_or_else(wrong)
+}
+
+fn needs_value(field: &FieldDef) -> Message {
+    format!("{} needs a value: it cannot be null and has no default", field.name).into()
 }
 
 /// The value of a `NUMERIC` field, unless the datum was rounded to give it.

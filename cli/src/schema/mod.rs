@@ -1,5 +1,9 @@
-//! `quorate schema`: questions about schema files, answered without any database.
+//! `quorate schema`, and its comparison of two files.
 
+mod apply;
+mod wanted;
+
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use clap::builder::BoolishValueParser;
@@ -40,6 +44,9 @@ pub(crate) enum SchemaAction {
         #[command(flatten)]
         key: KeyFile,
     },
+    /// Change a running database so that it has all that a schema declares
+    #[command(after_help = help::APPLY)]
+    Apply(apply::ApplyOptions),
     /// Generate typed C, C++ or Python code from a schema
     #[command(after_help = help::COMPILE)]
     Compile(CompileOptions),
@@ -74,9 +81,10 @@ struct Change<'d> {
 }
 
 /// Runs `quorate schema`.
-pub(crate) fn schema(options: &SchemaOptions) -> u8 {
+pub(crate) fn schema(options: &SchemaOptions, program: &[OsString]) -> u8 {
     let (old, new, json, key) = match &options.action {
         SchemaAction::Diff { old, new, json, key } => (old, new, json, key),
+        SchemaAction::Apply(options) => return apply::apply(options, program),
         SchemaAction::Compile(options) => return compile(options),
     };
     let diff = match read_both(old, new, key) {
@@ -123,8 +131,7 @@ fn read(path: &Path, key: &KeyFile) -> Result<Dictionary, Failure> {
 }
 
 fn told(diff: &SchemaDiff) -> String {
-    let is_conditional =
-        diff.changes().iter().any(|change| change.effect == Effect::AppliedIfUnique);
+    let is_conditional = diff.depends_on_records();
     let verdict = match diff.is_applicable() {
         true if is_conditional => "can be opened on data of the old one, if what `?` says holds",
         true => "can be opened on data of the old one",

@@ -1,0 +1,159 @@
+//! `quorate schema apply`: changes a running database so that it has all that a schema declares.
+
+use std::ffi::OsString;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use quorate::schema::SchemaPlan;
+use quorate::{Database, Dictionary, SchemaChangeError};
+
+use super::wanted::Wanted;
+use crate::failure::{Failure, USAGE, status};
+use crate::source::{self, Node};
+use crate::terminal::fitted;
+use crate::{SUCCESS, output};
+
+/// How often the plan is made again because another change came first.
+const PLANS_MAX: usize = 5;
+
+/// The time between two lines of progress.
+const PROGRESS_PERIOD: Duration = Duration::from_secs(5);
+
+/// Options of `quorate schema apply`.
+#[derive(clap::Args, Clone, Debug)]
+pub(crate) struct ApplyOptions {
+    /// A schema file, or the result of quorate.schema(...) in a Python module, such as
+    /// app.models:schema
+    #[arg(value_name = "SCHEMA")]
+    schema: OsString,
+
+    /// Show the changes, and make none
+    #[arg(long)]
+    dry_run: bool,
+
+    /// A running database that the current user shares on this machine, as with `quorate serve
+    /// --share`
+    #[arg(long, value_name = "NAME", conflicts_with = "node")]
+    attach: Option<String>,
+
+    #[command(flatten)]
+    node: Node,
+}
+
+/// `program` starts this command again, and tells which Python it belongs to.
+pub(super) fn apply(options: &ApplyOptions, program: &[OsString]) -> u8 {
+    if options.attach.is_none() && options.node.named().is_none() {
+        return source::unnamed("--node ADDR or --attach NAME");
+    }
+    let wanted = match Wanted::read(&options.schema, program) {
+        Ok(wanted) => wanted,
+        Err(why) => {
+            output::note(&why);
+            return USAGE;
+        }
+    };
+    match open(options) {
+        Ok(database) if options.dry_run => rehearse(&database, &wanted),
+        Ok(database) => status(change(&database, &wanted)),
+        Err(failure) => failure.show(),
+    }
+}
+
+/// A guest copies no records, since it only needs the schema.
+fn open(options: &ApplyOptions) -> Result<Database, Failure> {
+    let database = match (&options.attach, source::address(&options.node)) {
+        (Some(name), _) => source::attach(name, &options.node, options.dry_run)?,
+        (None, address) => {
+            let guest = options.node.guest_options()?.with_classes([""; 0]);
+            let address = address.expect("the caller has checked that a node is named");
+            Database::visit(&address, guest.with_read_only(options.dry_run))
+                .map_err(Failure::new)?
+        }
+    };
+    source::catch_up(&database).inspect(|why| source::warn_of_lag(why));
+    Ok(database)
+}
+
+fn rehearse(database: &Database, wanted: &Wanted) -> u8 {
+    match show(database.dictionary(), wanted) {
+        Ok(plan) if plan.has_changes() => {
+            output::line("\nNothing was changed. Run it without --dry-run to make these changes.");
+            SUCCESS
+        }
+        shown => status(shown.map(drop)),
+    }
+}
+
+fn change(database: &Database, wanted: &Wanted) -> Result<(), Failure> {
+    for _ in 0..PLANS_MAX {
+        let from = database.dictionary();
+        let plan = show(from, wanted)?;
+        if !plan.has_changes() {
+            return Ok(());
+        }
+        let start = Instant::now();
+        match with_progress(start, || database.apply_schema(from, &plan)) {
+            Ok(_) => {
+                let seconds = start.elapsed().as_secs_f64();
+                output::line(&format!("\nThe schema was changed in {seconds:.1} s."));
+                return Ok(());
+            }
+            Err(SchemaChangeError::Stale) => {
+                output::note("note: another change came first, so the schemas are compared again");
+                source::catch_up(database);
+            }
+            Err(error) => return Err(failure(&error)),
+        }
+    }
+    Err(failure(&SchemaChangeError::Stale))
+}
+
+/// Prints the difference, and fails if it is refused.
+fn show(from: &Dictionary, wanted: &Wanted) -> Result<SchemaPlan, Failure> {
+    let (plan, warnings) = quorate_sql::plan_schema(from, &wanted.schema);
+    for warning in warnings {
+        output::note(&fitted(&format!("warning: {warning}")));
+    }
+    if !plan.diff.is_applicable() {
+        output::line(&plan.diff.to_string());
+        let advice = plan.advice_for_python().filter(|_| wanted.is_python);
+        let advice = advice.unwrap_or("Fix the lines marked `!`");
+        return Err(Failure::new(format!(
+            "the schema was not changed: the database cannot take it. {advice}"
+        )));
+    }
+    match plan.has_changes() {
+        true => output::line(&plan.diff.to_string()),
+        false => output::line("The database already has this schema."),
+    }
+    Ok(plan)
+}
+
+fn with_progress<R>(start: Instant, work: impl FnOnce() -> R) -> R {
+    let (running, ended) = mpsc::channel::<()>();
+    thread::scope(|scope| {
+        scope.spawn(move || {
+            while ended.recv_timeout(PROGRESS_PERIOD) == Err(RecvTimeoutError::Timeout) {
+                output::note(&format!(
+                    "the nodes are converting records and building indexes, for {} s so far. \
+                     Commits continue",
+                    start.elapsed().as_secs()
+                ));
+            }
+        });
+        let _running = running;
+        work()
+    })
+}
+
+fn failure(error: &SchemaChangeError) -> Failure {
+    Failure {
+        is_in_doubt: matches!(error, SchemaChangeError::InDoubt { .. }),
+        is_passing: matches!(
+            error,
+            SchemaChangeError::Stale | SchemaChangeError::Unavailable { .. }
+        ),
+        ..Failure::new(error)
+    }
+}

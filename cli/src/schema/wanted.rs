@@ -1,0 +1,70 @@
+//! The schema that `schema apply` was given: a file, or an attribute of a Python module.
+
+use std::ffi::{OsStr, OsString};
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use quorate::schema::is_name_char;
+use quorate::{Dictionary, SchemaErrors};
+
+use crate::compile::{SHOWN_ERRORS, read_text};
+
+pub(super) struct Wanted {
+    pub(super) schema: Dictionary,
+    /// It was made from classes, so advice must be in Python's words.
+    pub(super) is_python: bool,
+}
+
+impl Wanted {
+    /// An error is the whole message.
+    pub(super) fn read(given: &OsStr, program: &[OsString]) -> Result<Wanted, String> {
+        let (path, name) = (Path::new(given), given.to_string_lossy());
+        let is_python = !path.exists() && names_attribute(&name);
+        let text = if is_python {
+            ask_python(&name, program)?
+        } else if path.extension().is_some_and(|it| it == "py") {
+            let module = path.with_extension("").to_string_lossy().replace('/', ".");
+            return Err(format!(
+                "error: {name} is Python, not a schema file. Name its module and the result of \
+                 quorate.schema(...), as in {}:schema",
+                module.trim_start_matches('.')
+            ));
+        } else {
+            read_text(path).map_err(|error| format!("error: cannot read {name}: {error}"))?
+        };
+        let schema = Dictionary::parse(&text).map_err(|errors| {
+            format!("{}{}", errors.render_first(&name, SHOWN_ERRORS), SchemaErrors::SEE_ALSO)
+        })?;
+        Ok(Wanted { schema, is_python })
+    }
+}
+
+/// True for `package.module:attribute`.
+fn names_attribute(given: &str) -> bool {
+    let is_name = |name: &str| !name.is_empty() && name.chars().all(is_name_char);
+    given.split_once(':').is_some_and(|(module, attribute)| {
+        module.split('.').chain(attribute.split('.')).all(is_name)
+    })
+}
+
+/// The command of the Python package uses the interpreter of that package.
+fn ask_python(name: &str, program: &[OsString]) -> Result<String, String> {
+    let python = match program {
+        [python, .., flag, package] if flag == "-m" && package == "quorate" => python,
+        _ => OsStr::new("python3"),
+    };
+    let mut command = Command::new(python);
+    command.args(["-P", "-m", "quorate._schema_text", name]);
+    let ran = command.stdin(Stdio::null()).stderr(Stdio::inherit()).output();
+    let why = match ran {
+        Ok(ran) if ran.status.success() => {
+            return Ok(String::from_utf8_lossy(&ran.stdout).into_owned());
+        }
+        Ok(_) => "see the message above".to_owned(),
+        Err(error) => format!("cannot run {}: {error}", python.display()),
+    };
+    Err(format!(
+        "error: cannot load {name}: {why}. Run the command in the application's directory and \
+         Python environment"
+    ))
+}
