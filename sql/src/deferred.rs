@@ -75,8 +75,8 @@ impl Unconfirmed {
 #[doc(hidden)]
 impl Session {
     /// Runs an INSERT, UPDATE or DELETE outside of `BEGIN`, and submits its commit if `may_submit`
-    /// agrees. `is_fresh` says that the node has caught up since the statement was given. The
-    /// caller has waited for the session's freshness.
+    /// gives options for it. `is_fresh` says that the node has caught up since the statement was
+    /// given. The caller has waited for the session's freshness.
     ///
     /// # Errors
     ///
@@ -86,7 +86,7 @@ impl Session {
         sql: &str,
         params: Params<'_>,
         is_fresh: bool,
-        may_submit: impl FnOnce(&Transaction<'_>) -> bool,
+        may_submit: impl FnOnce(&Transaction<'_>) -> Option<CommitOptions>,
     ) -> Result<Deferred, Error> {
         self.finish();
         if self.explicit.is_some() || turns::is_queued(&self.database) {
@@ -153,7 +153,7 @@ impl Session {
         sql: &str,
         params: Params<'_>,
         is_fresh: bool,
-        may_submit: impl FnOnce(&Transaction<'_>) -> bool,
+        may_submit: impl FnOnce(&Transaction<'_>) -> Option<CommitOptions>,
     ) -> Result<Deferred, Error> {
         let mut attempts = Attempts::default();
         let values = loop {
@@ -177,9 +177,9 @@ impl Session {
             return Ok(Deferred::Unconfirmed(Unconfirmed(result.err())));
         }
         let (changed, failure) = result?;
-        if !may_submit(self.context.use_open()?.transaction()) {
+        let Some(options) = may_submit(self.context.use_open()?.transaction()) else {
             return Ok(Deferred::Declined);
-        }
+        };
         let open = self.take_open().expect("the statement has just used it");
         let last_row = self.context.rowids.last.get();
         let statement = Incomplete {
@@ -191,7 +191,7 @@ impl Session {
             is_last_row_new: last_row != last_row_before,
             dictionary: std::ptr::from_ref(open.transaction().dictionary()).addr(),
         };
-        let (connection, submitted) = open.end(|it| it.commit_async(CommitOptions::default()));
+        let (connection, submitted) = open.end(|it| it.commit_async(options));
         self.connection = Some(connection);
         Ok(Deferred::Submitted(submitted.map_err(engine)?, statement))
     }

@@ -3,6 +3,7 @@
 
 use std::pin::Pin;
 use std::task::{Poll, ready};
+use std::time::{Duration, Instant};
 
 use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
@@ -11,6 +12,7 @@ use quorate::{Access, CallError, Confirmation, Isolation};
 
 use crate::database::{Database, call_options};
 use crate::errors::OrRaise;
+use crate::freshness;
 use crate::hindrances::HeldUp;
 use crate::tickets::Ticket;
 use crate::transaction::{Transaction, commit_options};
@@ -64,9 +66,20 @@ pub(crate) fn start_call(
     Ok(Some(Ticket::of(database.clone().unbind(), underway, finish)))
 }
 
-/// A ticket that gives a transaction, once the data is confirmed and a connection is free. It holds
-/// no connection meanwhile. Poll it now and then: it is not woken for the `BusyError` that ends a
-/// standstill.
+/// A ticket that ends once the data is as fresh as asked; None if it is already.
+#[pyfunction]
+pub(crate) fn start_confirmation(
+    database: &Bound<'_, Database>,
+    freshness: Option<&Bound<'_, PyAny>>,
+) -> PyResult<Option<Ticket>> {
+    let confirmation = database.get().confirm(database.py(), freshness::parse(freshness)?)?;
+    let finish = |py: Python<'_>, answer: Result<(), _>| answer.or_raise(py).map(|()| true);
+    Ok(confirmation.map(|it| Ticket::of(database.clone().unbind(), it, finish)))
+}
+
+/// A ticket that gives a transaction and the seconds that its confirmation took, once the data is
+/// confirmed and a connection is free. It holds no connection meanwhile. Poll it now and then: it
+/// is not woken for the `BusyError` that ends a standstill.
 #[cold]
 pub(crate) fn start_transaction(
     database: &Bound<'_, Database>,
@@ -74,13 +87,16 @@ pub(crate) fn start_transaction(
     kind: (Access, Isolation),
 ) -> Ticket {
     let (owned, mut waiter) = (database.clone().unbind(), None);
+    let (start, mut waited) = (Instant::now(), Duration::ZERO);
     Ticket::new(database.clone().unbind(), move |py, context| {
         if let Some(pending) = &mut confirmation {
             ready!(Pin::new(pending).poll(context)).or_raise(py)?;
             confirmation = None;
+            waited = start.elapsed();
         }
         let waiter = waiter.get_or_insert_with(|| owned.get().connections.waiter());
         let connection = ready!(owned.get().claim(py, waiter, context))?;
-        Poll::Ready(Transaction::begin(py, owned.clone_ref(py), connection, kind)?.into_py_any(py))
+        let transaction = Transaction::begin(py, owned.clone_ref(py), connection, kind)?;
+        Poll::Ready((transaction, waited.as_secs_f64()).into_py_any(py))
     })
 }

@@ -15,7 +15,7 @@ use pyo3::types::PyDict;
 use quorate::forks::locks::Mutex;
 use quorate::{
     Access, CallError, CallOptions, Confirmation, ConnectError, FreshError, Freshness, Index,
-    Interest, Isolation, Lookup, OpenError, Options, TransactionId,
+    Isolation, Lookup, OpenError, Options, TransactionId,
 };
 use quorate_coordination::{Coordination, with_tree};
 use quorate_sqlite::Files;
@@ -23,7 +23,7 @@ use quorate_sqlite::Files;
 use crate::awaited::start_transaction;
 use crate::connections::{Connections, Waiter, may_wait};
 use crate::errors::{OrRaise, error};
-use crate::events::{Events, Kinds};
+use crate::events::{Events, Filter};
 use crate::hindrances::{HeldUp, Probe};
 use crate::inquiries::Inquiries;
 use crate::keys::{self, Keys};
@@ -75,6 +75,9 @@ pub(crate) struct Database {
     pub(crate) is_guest: bool,
     /// A guest or worker that was given a `max_age`.
     has_max_age: bool,
+    /// The seconds for which a guest or worker waits for its node.
+    #[pyo3(get)]
+    timeout: Option<f64>,
     inquiries: Inquiries,
     name: String,
 }
@@ -124,15 +127,21 @@ impl Database {
         })
     }
 
-    /// Opens a copy of a running cluster's database.
+    /// Opens a copy of a running cluster's database. It shows the names of `program`, if any.
     #[staticmethod]
     fn visit(
         py: Python<'_>,
         address: String,
+        others: Vec<String>,
         options: &Bound<'_, PyDict>,
         canceller: &PyCanceller,
+        program: Option<&Dictionary>,
     ) -> PyResult<Database> {
-        let parsed = guests::options(options, canceller.0.clone())?;
+        let mut parsed =
+            guests::options(options, canceller.0.clone())?.with_first_addresses(others);
+        if let Some(program) = program {
+            parsed = parsed.with_names_of(Arc::clone(&program.schema));
+        }
         let visit = move || quorate::Database::visit(&address, parsed);
         let inner = until_cancelled(py, Some(&canceller.0), visit)?.or_raise(py)?;
         Database::of_client(inner, options)
@@ -140,8 +149,17 @@ impl Database {
 
     /// Attaches to the database that another process shares under this name.
     #[staticmethod]
-    fn attach(py: Python<'_>, name: String, options: &Bound<'_, PyDict>) -> PyResult<Database> {
-        let parsed = workers::options(options)?;
+    #[pyo3(signature = (name, options, program=None))]
+    fn attach(
+        py: Python<'_>,
+        name: String,
+        options: &Bound<'_, PyDict>,
+        program: Option<&Dictionary>,
+    ) -> PyResult<Database> {
+        let mut parsed = workers::options(options)?;
+        if let Some(program) = program {
+            parsed = parsed.with_names_of(Arc::clone(&program.schema));
+        }
         let inner = patiently(py, move || quorate::Database::attach(&name, parsed))?;
         Database::of_client(inner.or_raise(py)?, options)
     }
@@ -516,26 +534,19 @@ impl Database {
         self.inquire(py, |database| database.health().hindrance.is_some())
     }
 
-    /// Subscribes to future changes of these classes, or of all. `kinds` selects kinds of changes,
-    /// and `fields` leaves out the updates that change none of these fields.
-    /// None only with `promptly`, if the owner of a worker is late.
-    #[pyo3(signature = (*classes, kinds=None, fields=None, promptly=false))]
+    /// Subscribes to future changes. None only with `promptly`, if the owner of a worker is late.
+    #[pyo3(signature = (filter, promptly=false))]
     fn subscribe(
         slf: &Bound<'_, Self>,
-        classes: Vec<String>,
-        kinds: Option<Vec<String>>,
-        fields: Option<Vec<String>>,
+        filter: Filter,
         promptly: bool,
     ) -> PyResult<Option<Events>> {
         let py = slf.py();
-        let kinds = Kinds::new(py, kinds, fields)?;
-        let interests = classes.iter().map(|class| kinds.of(Interest::class(class)));
-        let interest = interests.reduce(Interest::and);
-        let interest = interest.unwrap_or_else(|| kinds.of(Interest::all_classes()));
+        let interest = filter.interest(py)?;
         let subscribe = |database: &quorate::Database| database.subscribe(interest);
         let subscription = slf.get().inquire_unless_late(py, promptly, subscribe)?;
         let subscription = subscription.transpose().or_raise(py)?;
-        Ok(subscription.map(|subscription| Events::new(slf.clone().unbind(), subscription)))
+        subscription.map(|subscription| Events::new(slf, subscription, filter)).transpose()
     }
 
     /// False if no record can have changed since `index` was the visible log index. Changes of
@@ -558,6 +569,7 @@ impl Database {
         Database {
             name: inner.name().to_owned(),
             is_guest: inner.is_guest(),
+            timeout: inner.guest_timeout().as_ref().map(Duration::as_secs_f64),
             inner: Mutex::new(Some(inner)),
             is_closed: AtomicBool::new(false),
             has_files: AtomicBool::new(false),

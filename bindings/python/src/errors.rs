@@ -15,7 +15,8 @@ use quorate::released_texts::{Cause, without_number};
 use quorate::schema::{SchemaErrors, ValueError};
 use quorate::{
     BackupError, BeginError, CallError, CloseError, ClusterError, CommitError, ConnectError,
-    DurableError, Error, FreshError, OpenError, OutcomeError, RestoreError, ShareError,
+    DurableError, Error, EvolveError, FreshError, OpenError, OutcomeError, RestoreError,
+    ShareError,
 };
 
 /// Mentions `listen()` only for `exdb`, because `quorate.open` starts the listener itself.
@@ -313,6 +314,10 @@ impl Raise for OpenError {
                 with_cause(py, made("OpenError"), "taken")
             }
             _ if self.is_no_memory() => with_cause(py, made("OpenError"), "memory"),
+            OpenError::Durable(DurableError::Evolve(EvolveError::Refused(_)))
+            | OpenError::Cluster(ClusterError::Schema(EvolveError::Refused(_))) => {
+                with_cause(py, made("OpenError"), "schema")
+            }
             _ => made("OpenError"),
         }
     }

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use pyo3::prelude::*;
 use pyo3::types::PyTuple;
 use quorate::forks::locks::Mutex;
+use quorate::schema::ClassId;
 use quorate::{Event, EventKind, Interest, Lagged, Subscription};
 
 use crate::callers::is_greenlet;
@@ -21,15 +22,17 @@ const DELETE: &str = "delete";
 
 /// One subscriber's changes, in commit order. As an iterator it waits for the next change, and ends
 /// when the database is closed.
-#[pyclass(frozen, module = "quorate")]
+#[pyclass(frozen, generic, module = "quorate")]
 pub(crate) struct Events {
     pub(crate) database: Py<Database>,
     /// None while a thread waits with it.
     subscription: Mutex<Option<Subscription>>,
+    /// For each class that was given as a type, what makes a typed row of a row.
+    makers: Vec<(ClassId, Py<PyAny>)>,
 }
 
 /// One transaction's change to one record.
-#[pyclass(frozen, get_all, module = "quorate")]
+#[pyclass(frozen, generic, get_all, module = "quorate")]
 pub(crate) struct Change {
     /// "insert", "update" or "delete".
     kind: &'static str,
@@ -47,22 +50,24 @@ pub(crate) struct Change {
     is_expiry: bool,
 }
 
-/// A subscriber's filter on the changes of a class.
-pub(crate) struct Kinds {
+/// A subscriber's choice of changes: `quorate._feeds.Filter`.
+#[derive(FromPyObject)]
+pub(crate) struct Filter {
+    /// Names, with the makers of their typed rows. Empty for all classes.
+    classes: Vec<(String, Option<Py<PyAny>>)>,
     /// None for all.
     kinds: Option<Vec<String>>,
     /// Updates that change none of these do not count.
     fields: Option<Vec<String>>,
+    max_events: Option<usize>,
+    max_bytes: Option<usize>,
 }
 
-impl Kinds {
+impl Filter {
     /// # Errors
     /// If a kind is unknown, or the filter would match no change.
-    pub(crate) fn new(
-        py: Python<'_>,
-        kinds: Option<Vec<String>>,
-        fields: Option<Vec<String>>,
-    ) -> PyResult<Kinds> {
+    pub(crate) fn interest(&self, py: Python<'_>) -> PyResult<Interest> {
+        let Filter { kinds, fields, .. } = self;
         let known = [INSERT, UPDATE, DELETE];
         let mut given = kinds.iter().flatten();
         if let Some(unknown) = given.find(|kind| !known.contains(&kind.as_str())) {
@@ -72,16 +77,20 @@ impl Kinds {
             );
             return Err(error(py, "ParameterError", message));
         }
-        if [&kinds, &fields].into_iter().flatten().any(Vec::is_empty) {
+        if [kinds, fields].into_iter().flatten().any(Vec::is_empty) {
             let message =
                 "kinds and fields must not be empty. Omit the argument to receive all changes";
             return Err(error(py, "ParameterError", message));
         }
-        Ok(Kinds { kinds, fields })
+        let interests = self.classes.iter().map(|(class, _)| self.of(Interest::class(class)));
+        let interest = interests.reduce(Interest::and);
+        let interest = interest.unwrap_or_else(|| self.of(Interest::all_classes()));
+        let interest = self.max_events.into_iter().fold(interest, Interest::max_events);
+        Ok(self.max_bytes.into_iter().fold(interest, Interest::max_bytes))
     }
 
     /// An interest in a class, narrowed to these changes.
-    pub(crate) fn of(&self, mut interest: Interest) -> Interest {
+    fn of(&self, mut interest: Interest) -> Interest {
         let wants = |kind: &str| {
             self.kinds.as_ref().is_none_or(|kinds| kinds.iter().any(|wanted| wanted == kind))
         };
@@ -151,8 +160,18 @@ impl Events {
 }
 
 impl Events {
-    pub(crate) fn new(database: Py<Database>, subscription: Subscription) -> Events {
-        Events { database, subscription: Mutex::new(Some(subscription)) }
+    pub(crate) fn new(
+        database: &Bound<'_, Database>,
+        subscription: Subscription,
+        filter: Filter,
+    ) -> PyResult<Events> {
+        // By number, which a class keeps when it is renamed.
+        let makers = database.get().ask(database.py(), |inner| {
+            let id = |name: &str| inner.dictionary().class_by_name(name).map(|class| class.id);
+            filter.classes.into_iter().filter_map(|(name, make)| id(&name).zip(make)).collect()
+        })?;
+        let (database, subscription) = (database.clone().unbind(), Mutex::new(Some(subscription)));
+        Ok(Events { database, subscription, makers })
     }
 
     pub(crate) fn take(&self, py: Python<'_>) -> PyResult<Subscription> {
@@ -174,7 +193,8 @@ impl Events {
             Err(Lagged { from, to, .. }) => {
                 let message = format!(
                     "missed the changes from index {from} to {to}: the queue overflowed, the node \
-                     received a state snapshot, or the worker lost its owner. Read the records \
+                     received a state snapshot, the worker lost its owner, or a schema change \
+                     dropped a class, field or member that this feed follows. Read the records \
                      that you need again. Later changes are complete"
                 );
                 Err(error(py, "LaggedError", message))
@@ -184,10 +204,15 @@ impl Events {
 
     fn tell(&self, py: Python<'_>, event: &Event) -> PyResult<Change> {
         let view = self.database.get().view(py, event.record().view().dictionary())?;
-        let row = |record: Option<quorate::Record<'_>>| {
-            let found = record.map(|record| Found::new(event.handle(), &record));
-            found.map(|found| Row::told(py, &view, found).map(Bound::unbind)).transpose()
+        let maker = self.makers.iter().find(|(class, _)| *class == event.handle().class);
+        let make = |record: quorate::Record<'_>| {
+            let row = Row::told(py, &view, Found::new(event.handle(), &record))?;
+            match maker {
+                Some((_, make)) => make.call1(py, (row, py.None())),
+                None => Ok(row.unbind()),
+            }
         };
+        let row = |record: Option<quorate::Record<'_>>| record.map(make).transpose();
         Ok(Change {
             kind: match event.kind() {
                 EventKind::Inserted => INSERT,

@@ -47,6 +47,7 @@ mod progress;
 mod row;
 mod running;
 mod schema;
+mod schema_change;
 mod search;
 mod shortcuts;
 mod slots;
@@ -54,6 +55,7 @@ mod sql;
 mod sqlite;
 mod status;
 mod table;
+mod text_types;
 mod tickets;
 mod transaction;
 mod unmet;
@@ -87,7 +89,7 @@ mod _native {
     #[pymodule_export]
     use super::arrow::{Columns, number_column, plain_column, result_columns};
     #[pymodule_export]
-    use super::awaited::{start_call, start_commit};
+    use super::awaited::{start_call, start_commit, start_confirmation};
     #[pymodule_export]
     use super::backups::backup_head;
     #[pymodule_export]
@@ -122,6 +124,8 @@ mod _native {
     use super::row::Row;
     #[pymodule_export]
     use super::schema::Dictionary;
+    #[pymodule_export]
+    use super::schema_change::apply_schema;
     #[pymodule_export]
     use super::search::Neighbours;
     #[pymodule_export]

@@ -14,7 +14,7 @@ use quorate::schema::{
 use crate::errors::{OrRaise, in_schema};
 
 /// A database's schema, parsed from schema text.
-#[pyclass(frozen, module = "quorate")]
+#[pyclass(frozen, weakref, module = "quorate")]
 pub(crate) struct Dictionary {
     pub(crate) schema: Arc<Schema>,
     text: String,
@@ -60,8 +60,10 @@ impl Dictionary {
             let autoid =
                 class.autoid.filter(is_shown).map(|field| &class.fields[field.0 as usize].name);
             described.set_item("autoid", autoid)?;
-            let fields = self.schema.shown_fields(class).map(|(_, field)| {
-                (&field.name, field.ty.display(&self.schema), field.accepts_null())
+            let fields = self.schema.shown_fields(class).map(|(id, field)| {
+                let word = self.schema.text_type(class.id, id).map(|it| it.word().to_owned());
+                let ty = word.unwrap_or_else(|| field.ty.display(&self.schema));
+                (&field.name, ty, field.accepts_null())
             });
             described.set_item("fields", fields.collect::<Vec<_>>())?;
             let indexes = class.indexes.iter().filter(|index| is_shown(&index.parts[0].path[0]));

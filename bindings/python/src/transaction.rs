@@ -24,6 +24,7 @@ use crate::procedures::in_lent;
 use crate::row::{Count, Found, Row, RowClass, View, Written};
 use crate::running::{Adopted, Running};
 use crate::shortcuts::{ConnectionCell, Exclusive, Keywords, Taken, own_attribute};
+use crate::sql::Interrupter;
 use crate::table::Table;
 use crate::values::{self, Handle, from_python};
 use crate::waiting::{PATIENCE, let_go, limit_of, patiently};
@@ -77,6 +78,8 @@ pub(crate) struct Transaction {
     early_autoids: Mutex<std::collections::BTreeMap<u64, u64>>,
     /// For a procedure's transaction, the time of the call, ms since the Unix epoch.
     called_at_ms: Option<u64>,
+    /// Ends its SQL statements.
+    interrupter: OnceLock<Interrupter>,
 }
 
 /// A transaction that committed.
@@ -146,6 +149,11 @@ impl Transaction {
     /// Internal: the caller runs it again after a conflict, so it may wait in line.
     fn _will_retry(&self, py: Python<'_>, series: u64, losses: u32) -> PyResult<u64> {
         self.inside(py, |tx| tx.will_retry(series, losses))
+    }
+
+    /// Internal: ends its long SQL statements from another thread, also later ones.
+    fn _interrupt(&self) {
+        self.interrupter().interrupt();
     }
 
     /// Internal: its commit only waits in line, and ends with a conflict when its turn begins.
@@ -289,23 +297,38 @@ impl Transaction {
     }
 
     /// Adds a number to an integer field that is in no index. Concurrent additions do not conflict.
-    fn add(slf: &Bound<'_, Self>, row: &Bound<'_, Row>, field: &str, delta: i128) -> PyResult<()> {
-        row.get().count(slf, field, Count::Add(delta))
+    fn add(
+        slf: &Bound<'_, Self>,
+        row: &Bound<'_, PyAny>,
+        field: &str,
+        delta: i128,
+    ) -> PyResult<()> {
+        Row::of(row)?.count(slf, field, Count::Add(delta))
     }
 
     /// Lowers an integer field to a number if it is greater, without reading it: as `add`.
-    fn min(slf: &Bound<'_, Self>, row: &Bound<'_, Row>, field: &str, bound: i128) -> PyResult<()> {
-        row.get().count(slf, field, Count::Min(bound))
+    fn min(
+        slf: &Bound<'_, Self>,
+        row: &Bound<'_, PyAny>,
+        field: &str,
+        bound: i128,
+    ) -> PyResult<()> {
+        Row::of(row)?.count(slf, field, Count::Min(bound))
     }
 
     /// Raises an integer field to a number if it is less, without reading it: as `add`.
-    fn max(slf: &Bound<'_, Self>, row: &Bound<'_, Row>, field: &str, bound: i128) -> PyResult<()> {
-        row.get().count(slf, field, Count::Max(bound))
+    fn max(
+        slf: &Bound<'_, Self>,
+        row: &Bound<'_, PyAny>,
+        field: &str,
+        bound: i128,
+    ) -> PyResult<()> {
+        Row::of(row)?.count(slf, field, Count::Max(bound))
     }
 
     /// Deletes a record. This row can still be read; its other rows raise `GoneError`.
-    fn delete(slf: &Bound<'_, Self>, row: &Bound<'_, Row>) -> PyResult<()> {
-        row.get().delete(slf)
+    fn delete(slf: &Bound<'_, Self>, row: &Bound<'_, PyAny>) -> PyResult<()> {
+        Row::of(row)?.delete(slf)
     }
 
     /// Deletes all records of a class, without making their rows.
@@ -447,7 +470,7 @@ impl Keywords for Transaction {
                 "update() takes one row, followed by fields as keyword arguments",
             ));
         };
-        Transaction::assign(slf, row.cast::<Row>()?.get(), keywords)?;
+        Transaction::assign(slf, Row::of(&row)?, keywords)?;
         Ok(slf.py().None().into_bound(slf.py()))
     }
 }
@@ -523,9 +546,14 @@ impl Transaction {
             committed,
             early_autoids,
             called_at_ms,
+            interrupter: OnceLock::new(),
             data_id: None,
             is_read_only: false,
         }
+    }
+
+    pub(crate) fn interrupter(&self) -> &Interrupter {
+        self.interrupter.get_or_init(Interrupter::default)
     }
 
     /// The procedure has returned, but Python may still have the transaction.

@@ -28,6 +28,12 @@ fn declarations(schema: &Schema) -> Vec<(String, String)> {
     for class in schema.live_classes() {
         all.push((class.name.clone(), "a class".to_owned()));
         all.extend(schema.shown_fields(class).map(|(_, it)| field(&class.name, it)));
+        // Apart from the type, since a program that declares a string can use such a field too.
+        for (id, it) in schema.shown_fields(class) {
+            let name = format!("the type of {}.{}", class.name, it.name);
+            let word = schema.text_type(class.id, id).map(|it| it.word().to_owned());
+            all.extend(word.map(|word| (name, word)));
+        }
         let indexes = class.indexes.iter();
         for index in indexes.filter(|index| !schema.is_hidden(class, index.parts[0].path[0])) {
             all.push((format!("the index {}.{}", class.name, index.name), schema.index_ddl(index)));

@@ -4,6 +4,7 @@
 //! | --- | --- |
 //! | `boolean`, numbers, `autoid` | `bool`, `int`, `float` |
 //! | `char`, `string` / `binary`, `blob` | `str` / `bytes` |
+//! | `uuid`, `decimal` | `UUID`, `Decimal` |
 //! | `date`, `time`, `datetime` | the types of `datetime`; in UTC, cut to microseconds |
 //! | enum | the member's name |
 //! | struct / vector, array | `dict` / `tuple`; copies, so a field is assigned as a whole |
@@ -30,6 +31,7 @@ use crate::moments;
 use crate::prefixes;
 use crate::row::Row;
 use crate::schema::key_types;
+use crate::text_types;
 
 /// Identifies a record; the value of a `ref` field. It outlives transactions, and finds nothing
 /// once its record is deleted.
@@ -195,6 +197,13 @@ fn convert(schema: &Schema, ty: &Type, value: &Bound<'_, PyAny>) -> PyResult<Val
             Type::Enum(id) => member(value.py(), schema, *id, text),
             _ => Ok(Value::Text(text.to_owned())),
         };
+    }
+    // Data frames use NaN for a missing value of any type.
+    if *ty == Type::String
+        && !value.cast::<PyFloat>().is_ok_and(|it| it.value().is_nan())
+        && let Some(text) = text_types::value(schema, ty, value)?
+    {
+        return Ok(text);
     }
     if let Ok(value) = value.cast::<PyBool>() {
         return Ok(Value::Boolean(value.is_true()));

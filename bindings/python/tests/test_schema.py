@@ -59,7 +59,7 @@ def test_objects_come_back_as_they_went_in() -> None:
 def test_unsupported_declarations_are_refused_by_name() -> None:
     @dataclass
     class Odd:
-        what: set[int]
+        what: complex
 
     with pytest.raises(quorate.ParameterError, match=r"Odd\.what"):
         quorate.schema("odd", Odd)

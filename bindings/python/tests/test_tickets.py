@@ -244,8 +244,8 @@ def test_without_an_owner_a_request_ends_at_its_own_limit(owner: Child) -> None:
 def test_a_late_listener_hears_of_the_changes_that_it_missed(owner: Child) -> None:
     async def main() -> None:
         async with await attach() as db:
-            quiet, missing = db.changes("Note"), db.changes("Note")
             with stalled(owner):
+                quiet, missing = db.changes("Note"), db.changes("Note")
                 steps = [asyncio.ensure_future(anext(one)) for one in (quiet, missing)]
                 await asyncio.sleep(0)
                 steps[1].cancel()
@@ -276,7 +276,7 @@ def test_the_work_of_cancelled_tasks_goes_on_without_their_loop(tmp_path: Path) 
                 await db.commit(tx)
 
     async def main(db: aio.Database) -> list[Any]:
-        work = [w for _ in range(5) for w in (block(db), db.run(add), db.call("add"))]
+        work = [w for _ in range(5) for w in (block(db), db.call("add"), db.call("add"))]
         tasks = [*map(asyncio.ensure_future, work)]
         await asyncio.sleep(0)
         for task in tasks:

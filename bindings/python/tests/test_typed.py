@@ -287,7 +287,7 @@ def test_fastapi_warns_once_of_two_columns(
 @pytest.mark.parametrize(
     "hint, index, text",
     [
-        (set[int], None, "no field type for set"),
+        (complex, None, "no field type for complex"),
         (dict[int, str], None, "str keys"),
         (Literal[1, "a"], None, "the same type"),
         (Enum("Ratio", {"HALF": 0.5}), None, "all int or all str"),

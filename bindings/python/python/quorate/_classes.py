@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import copy
 import dataclasses
 import json
 import logging
 import re
 import types
 from collections.abc import Callable, Mapping, Sequence
-from datetime import date, datetime, time
+from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from enum import Enum
 from functools import lru_cache, partial
@@ -28,8 +29,9 @@ from typing import (
 )
 from uuid import UUID
 
-from ._errors import Error, FieldError, FieldTypeError, ParameterError
-from ._native import Handle
+from . import _extra_kinds
+from ._errors import Error, FieldError, FieldTypeError, ParameterError, SchemaError
+from ._native import Dictionary, Handle
 
 T = TypeVar("T")
 F = TypeVar("F", bound=Callable[..., Any])
@@ -46,6 +48,10 @@ _PLAIN = {
 }
 _ADDRESSES = {IPv4Address: "unsigned<4>", IPv6Address: "varbinary<16>"}
 _UNIONS = (Union, types.UnionType)
+#: The schema's types that are text with a meaning.
+TEXT_TYPES = ("uuid", "decimal")
+#: One word, or a type with arguments, however it goes on: a slip in it must not pass for prose.
+_TYPE_LIKE = re.compile(r"\s*(((nullable|optional)\s+)?[\w`]+\s*$|(\w+\s+)?\w+(<|\s+<.*>\s*$))")
 
 
 class _Default(Enum):
@@ -151,6 +157,8 @@ def kind_of(hint: Any, place: str, text: str | None = None) -> Kind:
         return kind_of(args[0], place, text or next(map(str, filter(_is_text, args[1:])), None))
     if hasattr(hint, "__supertype__"):
         return kind_of(hint.__supertype__, place, text)
+    if text is None and _extra_kinds.name_in_pydantic(hint) == "JsonValue":
+        return Kind(dict, "string", True, _extra_kinds.of_json_value, json.loads)
     if type(hint).__name__ == "TypeAliasType":
         return kind_of(hint.__value__, place, text)
     if origin in _UNIONS and type(None) in args:
@@ -167,15 +175,22 @@ def kind_of(hint: Any, place: str, text: str | None = None) -> Kind:
 
 
 def _is_text(note: object) -> bool:
-    """True for a type in schema syntax. Other notes in ``Annotated`` are other libraries'."""
+    """True for a type in schema syntax. Other notes are prose, or other libraries'."""
     module = type(note).__module__
     is_foreign = module.startswith(("pydantic", "annotated_types", "fastapi"))
-    return "__str__" in vars(type(note)) and not is_foreign or isinstance(note, str)
+    if not isinstance(note, str):
+        return "__str__" in vars(type(note)) and not is_foreign
+    if _TYPE_LIKE.match(note):
+        return True
+    try:  # C's spellings have several words
+        return bool(Dictionary(f"declare database d; class C {{ {note} f; }};"))
+    except SchemaError:
+        return False
 
 
 def _unwrapped(hint: Any, place: str, text: str | None) -> Kind:
     origin, args = get_origin(hint), get_args(hint)
-    is_text = text is None or text.startswith(("string", "char"))
+    is_text = text is None or text.startswith(("string", "char", *TEXT_TYPES))
     if origin in _UNIONS and {*args} == {*_ADDRESSES}:
         return Kind(hint, _ADDRESSES[IPv6Address], load=ip_address)
     if origin is Literal:
@@ -206,12 +221,30 @@ def _unwrapped(hint: Any, place: str, text: str | None) -> Kind:
         return _enum(hint, place, text)
     if is_class(hint):
         return Kind(hint)
+    # Released programs that spell the type of such a field convert its values themselves.
+    if text is None and (extra := _extra(hint, place)):
+        return extra
     if getattr(origin or hint, "__module__", None) == "quorate":
         raise ParameterError(f"{place} cannot be a field. If it is an Index, remove its annotation")
     raise ParameterError(
         f"{place} cannot be stored: there is no field type for {_shown(hint)}. Use a number, str, "
-        "bytes, a date or time, UUID, Decimal, an Enum, a dataclass, or a list or dict of these"
+        "bytes, a date, time or timedelta, UUID, Decimal, an Enum, a dataclass, or a list, set or "
+        'dict of these. If its values are of such a type, name that: Annotated[X, "string"]'
     )
+
+
+def _extra(hint: Any, place: str) -> Kind | None:
+    origin, args = get_origin(hint), get_args(hint)
+    if origin in (set, frozenset) and args:
+        return Kind(origin, store=_extra_kinds.of_set, item=kind_of(args[0], place))
+    if hint is timedelta:
+        store, load = _extra_kinds.of_duration, _extra_kinds.to_duration
+        return Kind(timedelta, _PLAIN[int], store=store, load=load)
+    if base := _extra_kinds.constrained(hint):
+        return kind_of(base, place)
+    if text_of := _extra_kinds.text_of(hint):
+        return Kind(hint, "string", store=text_of, load=hint)
+    return None
 
 
 def _shown(hint: Any) -> str:
@@ -299,7 +332,8 @@ def _is_json(hint: Any) -> bool:
     if origin in (list, *_UNIONS):
         return all(map(_is_json, args))
     plain = (Any, object, str, int, float, bool, type(None), list, dict, Mapping, Literal)
-    return (origin or hint) in plain or is_typeddict(hint)
+    is_any = _extra_kinds.name_in_pydantic(hint) == "JsonValue"
+    return (origin or hint) in plain or is_typeddict(hint) or is_any
 
 
 def _to_json(value: Any) -> str:
@@ -324,7 +358,9 @@ def _of_uuid(is_text: bool, value: Any) -> Any:
     return str(uuid) if is_text else uuid.bytes
 
 
-def _to_uuid(value: str | bytes) -> UUID:
+def _to_uuid(value: str | bytes | UUID) -> UUID:
+    if isinstance(value, UUID):
+        return value
     return UUID(bytes=value) if isinstance(value, bytes) else UUID(value)
 
 
@@ -335,7 +371,7 @@ def _of_decimal(value: Any) -> str:
 
 
 def _to_decimal(value: Any) -> Decimal:
-    return Decimal(str(value))
+    return value if isinstance(value, Decimal) else Decimal(str(value))
 
 
 def stored(kind: Kind, value: Any, place: str) -> Any:
@@ -408,13 +444,24 @@ def copy_of(cls: type[T], row: Any, *, may_lack: bool = False) -> T:
             value = DEFAULT
         is_kept = kind.is_plain or value is DEFAULT
         values[name] = value if is_kept else loaded(kind, value, f"{cls.__name__}.{name}", _nested)
-    model: Any = cls
-    record: T = model.model_construct() if is_model(cls) else object.__new__(cls)
+    record = object.__new__(cls)
+    _fill(record, values)
+    model: Any = record
+    if is_model(cls):
+        extra: dict[str, Any] | None = {} if model.model_config.get("extra") == "allow" else None
+        _fill(model, {"__pydantic_extra__": extra, "__pydantic_private__": None})
+        _fill(model, {"__pydantic_fields_set__": {*values}})
+        if model.__pydantic_post_init__:
+            # It sets the private attributes. What it does to fields is stored already.
+            _fill(model, copy.deepcopy(values))
+            model.model_post_init(None)
+            _fill(model, values)
+    return record
+
+
+def _fill(record: object, values: dict[str, Any]) -> None:
     for name, value in values.items():
         object.__setattr__(record, name, value)
-    if is_model(cls):
-        object.__setattr__(record, "__pydantic_fields_set__", {*values})
-    return record
 
 
 def _nested(cls: type, value: Any) -> Any:

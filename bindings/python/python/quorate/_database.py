@@ -12,10 +12,11 @@ import weakref
 from collections.abc import Callable, Iterable
 from functools import partial
 from types import GeneratorType, TracebackType
-from typing import Any, ParamSpec, TypeVar, Unpack, cast
+from typing import Any, ParamSpec, TypeVar, Unpack, cast, overload
 
 from . import _forks, _logs, _native, _objects, _procedures, _schema, _workers
 from ._errors import BusyError, ConflictError, ForkedError, ParameterError
+from ._feeds import FeedOptions, filter_of, names
 from ._freshness import UNNAMED, Freshness
 from ._functions import finished, plain
 from ._native import Canceller, Dictionary, Events, StatusServer, Transaction
@@ -266,16 +267,18 @@ class Database:
         answer = self._native.call(procedure, given, limit=limit, run_limit=run_limit)
         return _procedures.decode(answer)
 
-    def subscribe(
-        self,
-        *classes: str,
-        kinds: str | Iterable[str] | None = None,
-        fields: str | Iterable[str] | None = None,
-    ) -> Events:
+    @overload
+    def subscribe(self, *classes: str, **options: Unpack[FeedOptions]) -> Events[Any]: ...
+    @overload
+    def subscribe(self, cls: type[T], /, **options: Unpack[FeedOptions]) -> Events[T | None]: ...
+    @overload
+    def subscribe(self, *classes: str | type, **options: Unpack[FeedOptions]) -> Events[Any]: ...
+    def subscribe(self, *classes: str | type, **options: Unpack[FeedOptions]) -> Events[Any]:
         """A blocking iterator over all future changes of these classes, or of all classes.
 
         ``kinds`` selects among "insert", "update" and "delete". ``fields`` omits the updates that
-        change none of these fields.
+        change none of these fields. A dataclass or pydantic model gives typed rows. At most
+        ``max_events`` changes of ``max_bytes`` wait for it, by default 65 536 and 16 MiB.
 
         >>> with open("demo", "declare database demo; class Note { string text; };") as db:
         ...     changes = db.subscribe("Note")
@@ -283,7 +286,25 @@ class Database:
         ...     next(changes).after
         Note(text='hello')
         """
-        return self._native.subscribe(*classes, kinds=_names(kinds), fields=_names(fields))
+        return self._native.subscribe(filter_of(*classes, **options))
+
+    def apply_schema(
+        self, schema: str | Dictionary | os.PathLike[str], *, dry_run: bool = False
+    ) -> str:
+        """Changes the running database so that it has all that ``schema`` declares, as ``quorate
+        schema apply`` does. Returns the difference, which is empty if there was none.
+
+        It deletes only what a ``drop`` names, and logs a warning for what the schema leaves out.
+        It raises ``UsageError`` if the records do not fit. ``dry_run`` changes nothing.
+
+        >>> with open("demo", "declare database d;") as db:
+        ...     print(db.apply_schema("declare database d; class Note { string text; };"))
+        + class Note
+        """
+        difference, warnings = _native.apply_schema(self._native, _schema.read(schema), dry_run)
+        for warning in warnings:
+            _log.warning("%s", warning)
+        return difference
 
     def session(self, **options: Unpack[SessionOptions]) -> Session:
         """Opens a ZooKeeper session within the process. It needs ``coordination=True``.
@@ -376,7 +397,7 @@ class Database:
         There is no TLS and no password, so a non-loopback address needs ``insecure=True``.
         ``host_names`` are additional names that browsers and scrapers may use for this machine.
         """
-        return _native.serve_status(self._native, address, insecure, _names(host_names) or [])
+        return _native.serve_status(self._native, address, insecure, names(host_names) or [])
 
     def statistics(self) -> Statistics:
         """The database's counters and sizes."""
@@ -493,10 +514,6 @@ class Database:
         return repr(self._objects.link.native)
 
 
-def _names(given: str | Iterable[str] | None) -> list[str] | None:
-    return [given] if isinstance(given, str) else None if given is None else list(given)
-
-
 def open(
     name: str,
     schema: str | Dictionary | os.PathLike[str],
@@ -534,7 +551,7 @@ def open(
     """
     dictionary = _schema.read(schema)
     _check_name(name, is_kept=any(it is not None for it in (durable, folder, cluster)))
-    opens = partial(_native.Database.open, name, dictionary)
+    opens = partial(_schema.open_with, dictionary, partial(_native.Database.open, name))
     shared_as = _workers.shared_name(name, shared)
     given = {**options, "folder": folder, "shared": shared_as}
     return _open(opens, cluster, durable, procedures, coordination, given)
@@ -602,7 +619,7 @@ def open_node(
 
 
 def visit(
-    address: str,
+    address: str | Iterable[str],
     schema: str | Dictionary | os.PathLike[str] | None = None,
     *,
     classes: str | Iterable[str | type] | None = None,
@@ -618,6 +635,7 @@ def visit(
     **options: Unpack[MemoryOptions],
 ) -> Database:
     """Opens a copy of a running cluster's database, as a guest of the node at ``"host:port"``.
+    Several addresses, in a list or separated by commas, are tried in order.
 
     It returns when the data has been copied, and from then on follows the cluster's commits.
     Transactions, SQL, data frames, subscriptions, backups and calls work as on a node, and so do
@@ -635,15 +653,28 @@ def visit(
     if classes is not None and not isinstance(classes, str):
         classes = [it.__name__ if isinstance(it, type) else it for it in classes]
     own = dict(
-        classes=_names(cast(Any, classes)), addresses=_names(addresses), secret=secret, tls=tls
+        classes=names(cast(Any, classes)), addresses=names(addresses), secret=secret, tls=tls
     )
     given = dict(own, secret_file=secret_file, read_only=read_only, timeout=timeout, **options)
     given.update(freshness=freshness, max_age=max_age)
     _forks.notice()
     _logs.forward()
-    native = _native.Database.visit(address, given, canceller or Canceller())
+    first, *others = _addresses(address)
+    native = _native.Database.visit(first, others, given, canceller or Canceller(), program)
     _schema.expect(native, program)
     return _guest(native)
+
+
+def _addresses(given: str | Iterable[str]) -> list[str]:
+    if not isinstance(given, str):
+        found = [*given]
+    elif given.startswith("unix:"):  # a path may have commas
+        found = [given]
+    else:
+        found = [it.strip() for it in given.split(",") if it.strip()] or [given]
+    if not found:
+        raise ParameterError("visit() needs the address of at least one node")
+    return found
 
 
 def attach(
@@ -679,7 +710,7 @@ def attach_unless(
 ) -> Database:
     program = None if schema is None else _schema.read(schema)
     given: dict[str, Any] = {**options}
-    way = _workers.Way(name, given, given.pop("wait", 0))
+    way = _workers.Way(name, given, given.pop("wait", 0), program)
     native = way.attach(is_cancelled)
     _schema.expect(native, program)
     # A child attaches in the middle of a request, which must not wait for an owner.

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, ForwardRef, Generic, Literal, TypeVar, ge
 
 from ._classes import Kind, is_class, kind_of, members
 from ._errors import ParameterError
+from ._extra_kinds import constrained
 
 T = TypeVar("T")
 K = TypeVar("K")
@@ -90,10 +91,15 @@ class IndexOf(Generic[T, K]):
         """The index in schema syntax, once its key is checked against its fields."""
         kinds = self.kinds()
         for part, kind in zip(self.index._parts, kinds, strict=True):
-            if kind.base is dict or (kind.base is Decimal and kind.text == "string"):
+            if kind.base is dict:
                 raise ParameterError(
-                    f"{self._place} cannot include {part}: a {kind.base.__name__} is stored as "
-                    "text, which compares differently. Index an int or str field instead"
+                    f"{self._place} cannot include {part}: a dict is stored as text, which "
+                    "compares differently. Index an int or str field instead"
+                )
+            if kind.base is Decimal and kind.text == "string":
+                raise ParameterError(
+                    f"{self._place} cannot include {part}: a Decimal is stored as text, which "
+                    'compares differently. Declare the field as Annotated[Decimal, "decimal"]'
                 )
         for key in get_args(getattr(self.index, "__orig_class__", None)):
             if not self._fits(key, kinds):
@@ -111,9 +117,10 @@ class IndexOf(Generic[T, K]):
             parts = get_args(key) if get_origin(key) is tuple else ()
             pairs = zip(parts, kinds, strict=False)
             return len(parts) == len(kinds) and all(self._fits(it, [kind]) for it, kind in pairs)
-        return isinstance(key, str) or bool(
-            kind_of(key, self._place, "string").base == kinds[0].base
-        )
+        if isinstance(key, str):
+            return True
+        base = kind_of(key, self._place, "string").base
+        return kinds[0].base in (base, constrained(base))
 
     @property
     def _place(self) -> str:

@@ -9,8 +9,9 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Callable
 from functools import cached_property, partial
-from typing import Any, NoReturn
+from typing import Any
 
+from . import _validation
 from ._classes import Kind, cached, copy_of, is_model, loaded, members, stored
 from ._errors import Error, TransactionOverError, UsageError
 from ._native import Handle, Row, Transaction
@@ -24,10 +25,12 @@ _NOT_TAKEN = {
 }
 
 
-def _refuse(*_args: object, **_named: object) -> NoReturn:
+def _refuse(*_args: object, **_named: object) -> Any:
+    if _validation.rows_being_validated():
+        return None  # a validator has tidied the values before they were stored
     raise UsageError(
-        "nothing was changed: a list, dict or struct that is read from a row is a copy. Assign "
-        "the whole field, as in row.tags = [*row.tags, tag]"
+        "nothing was changed: a list, set, dict or struct that is read from a row is a copy. "
+        "Assign the whole field, as in row.tags = [*row.tags, tag]"
     )
 
 
@@ -65,7 +68,30 @@ class _Dict(dict[str, Any]):
         return dict, ({**self},)
 
 
+class _Set(set[Any]):
+    """As ``_List``."""
+
+    __slots__ = ()
+    add = discard = remove = pop = clear = update = _refuse
+    difference_update = intersection_update = symmetric_difference_update = _refuse
+    __ior__, __iand__ = set.__or__, set.__and__  # type: ignore[assignment]
+    __isub__, __ixor__ = set.__sub__, set.__xor__  # type: ignore[assignment]
+
+    def __new__(cls, *items: Any) -> Any:
+        return set(*items)
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return set, ([*self],)
+
+    def __repr__(self) -> str:
+        return repr({*self})
+
+
 def _read_only(value: Any) -> Any:
+    if type(value) is set:
+        unique = set.__new__(_Set)
+        set.update(unique, value)
+        return unique
     if type(value) is list:
         items = list.__new__(_List)
         list.extend(items, map(_read_only, value))
@@ -73,10 +99,14 @@ def _read_only(value: Any) -> Any:
     if type(value) is tuple:
         return tuple(map(_read_only, value))
     if type(value) is dict:
-        pairs = dict.__new__(_Dict)
-        dict.update(pairs, {key: _read_only(item) for key, item in value.items()})
-        return pairs
+        return _closed({key: _read_only(item) for key, item in value.items()})
     return value
+
+
+def _closed(values: dict[str, Any]) -> _Dict:
+    pairs = dict.__new__(_Dict)
+    dict.update(pairs, values)
+    return pairs
 
 
 class Live:
@@ -85,7 +115,8 @@ class Live:
     __slots__ = ("_quorate_row", "_quorate_tx")
 
     _quorate_row: Any
-    _quorate_tx: Transaction
+    #: None in a row of a feed.
+    _quorate_tx: Transaction | None
 
     def keys(self) -> list[str]:
         return [*members(self.__class__)]
@@ -98,18 +129,16 @@ class Live:
     def __getattr__(self, name: str) -> Any:
         if name in members(self.__class__):  # the database lacks it, and its error says so
             return self._quorate_row[name]
-        if name in getattr(self.__class__, "__private_attributes__", ()):
-            return getattr(self.__copy__(), name)
         raise AttributeError(f"{self.__class__.__name__} has no attribute {name!r}", name=name)
 
     def __copy__(self) -> Any:
-        return copy_of(self.__class__, self._quorate_row, may_lack=True)
+        return _with_private(self, _fresh(self))
 
     def __deepcopy__(self, memo: object = None) -> Any:
         return self.__copy__()
 
     def __reduce_ex__(self, protocol: object) -> tuple[Any, ...]:
-        return _same, (copy_of(self.__class__, self._quorate_row),)
+        return _same, (_with_private(self, copy_of(self.__class__, self._quorate_row)),)
 
     def __repr__(self) -> str:
         try:
@@ -118,16 +147,31 @@ class Live:
             return repr(self._quorate_row)
 
 
+def _fresh(row: Live) -> Any:
+    return copy_of(row.__class__, row._quorate_row, may_lack=True)
+
+
+def _private(row: Live) -> Any:
+    return _validation.private_values(row.__class__, partial(_fresh, row))
+
+
+def _with_private(row: Live, record: Any) -> Any:
+    cls = row.__class__
+    if getattr(cls, "__private_attributes__", None) and _validation.model_validators(cls):
+        object.__setattr__(record, "__pydantic_private__", _private(row))
+    return record
+
+
 def _same(record: Any) -> Any:
     return record
 
 
 @cached
-def row_maker(cls: Any) -> Callable[[Any, Transaction], Any]:
+def row_maker(cls: Any) -> Callable[[Any, Transaction | None], Any]:
     """Makes a row of ``cls`` from a ``Row`` or a struct's dict."""
     own, new = _row_class(cls), object.__new__
 
-    def make(row: Any, tx: Transaction) -> Live:
+    def make(row: Any, tx: Transaction | None) -> Live:
         live = new(own)
         live._quorate_row, live._quorate_tx = row, tx
         return live
@@ -143,14 +187,16 @@ def _row_class(cls: Any) -> type[Live]:
         for name, attribute in vars(base).items():
             if name not in _NOT_TAKEN and name not in fields:
                 space[name] = _taken(cls, attribute)
+    getters = {name: _getter(cls, name, kind) for name, kind, _ in fields.values()}
     for name, kind, _ in fields.values():
-        space[name] = property(_getter(cls, name, kind), _setter(cls, name, kind))
+        space[name] = property(getters[name], _setter(cls, name, kind))
     if is_model(cls):
         space["__pydantic_fields_set__"] = property(lambda _: {*fields})
-        private = property(lambda _: cls.model_construct().__pydantic_private__)
-        space["__pydantic_private__"] = private if cls.__private_attributes__ else None
+        space["__pydantic_private__"] = property(_private) if cls.__private_attributes__ else None
         space["__pydantic_extra__"] = None
-    space["__dict__"] = property(lambda row: _read_only({it: getattr(row, it) for it in fields}))
+        for name in cls.__private_attributes__:
+            space[name] = property(partial(_get_private, name), partial(_set_private, name))
+    space["__dict__"] = property(lambda row: _closed({it: get(row) for it, get in getters.items()}))
     space["__class__"] = property(lambda _: cls)
     space["__new__"] = lambda _, *values, **named: cls(*values, **named)  # for `type(self)(...)`
     return type(cls.__name__, (Live,), {**space, "__slots__": ()})
@@ -160,6 +206,19 @@ def _taken(cls: type, attribute: Any) -> Any:
     if isinstance(attribute, classmethod):
         return staticmethod(attribute.__get__(None, cls))
     return property(attribute.func) if isinstance(attribute, cached_property) else attribute
+
+
+def _is_being_validated(row: Live) -> bool:
+    return any(it is row for it in _validation.rows_being_validated())
+
+
+def _get_private(name: str, row: Live) -> Any:
+    return getattr(row.__copy__(), name)
+
+
+def _set_private(name: str, row: Live, _: Any) -> None:
+    if not _is_being_validated(row):
+        raise AttributeError(f"a row cannot keep {name}, which is no field. Set it on a copy")
 
 
 def _getter(cls: type, name: str, kind: Kind) -> Callable[[Live], Any]:
@@ -180,18 +239,18 @@ def _autoid(name: str, row: Live) -> Any:
     try:
         return row._quorate_row[name]
     except Error:
-        if not row._quorate_tx.is_open:
+        if (tx := row._quorate_tx) is None or not tx.is_open:
             raise
-    return row._quorate_tx.autoid(row._quorate_row)
+    return tx.autoid(row._quorate_row)
 
 
-def _nested(tx: Transaction, place: str, cls: type, value: Any) -> Any:
+def _nested(tx: Transaction | None, place: str, cls: type, value: Any) -> Any:
     if not isinstance(value, Handle):
         return row_maker(cls)(value, tx)
-    if not tx.is_open:
+    if tx is None or not tx.is_open:
         raise TransactionOverError(
-            f"cannot read {place}: it refers to another record, and the transaction has ended. "
-            "Read it inside the transaction"
+            f"cannot read {place}: it refers to another record, and the row has no open "
+            "transaction. Read it inside the transaction"
         )
     row = tx.get(value)
     return None if row is None else row_maker(cls)(row, tx)
@@ -201,22 +260,24 @@ def _setter(cls: Any, name: str, kind: Kind) -> Callable[[Live, Any], None]:
     place, validator = f"{cls.__name__}.{name}", getattr(cls, "__pydantic_validator__", None)
     is_frozen = cls.model_config.get("frozen") if is_model(cls) else cls.__dataclass_params__.frozen
 
+    check = validator and _validation.field_check(cls, name)
+    has_model_validators = bool(_validation.model_validators(cls))
+
     def write(row: Live, value: Any) -> None:
-        if not isinstance(row._quorate_row, Row):
+        record, tx = row._quorate_row, row._quorate_tx
+        if not isinstance(record, Row):
             _refuse()
-        if validator is None:
-            return setattr(row._quorate_row, name, stored(kind, value, place))
-        # A validator of the model may change other fields too.
-        before, after = row.__copy__(), row.__copy__()
-        validator.validate_assignment(after, name, value)
-        changed = {
-            field: stored(its_kind, getattr(after, field), f"{cls.__name__}.{field}")
-            for field, its_kind, _ in members(cls).values()
-            if field == name or getattr(after, field) != getattr(before, field)
-        }
-        row._quorate_tx.update(row._quorate_row, **changed)
+            return None
+        if validator is None or check or tx is None:  # a feed's row refuses by itself
+            return setattr(record, name, stored(kind, check(value) if check else value, place))
+        changes = _validation.changes(cls, partial(_fresh, row), name, value)
+        for field, new in changes.items():
+            changes[field] = stored(members(cls)[field].kind, new, f"{cls.__name__}.{field}")
+        tx.update(record, **changes)
 
     def assign(row: Live, value: Any) -> None:
+        if has_model_validators and _is_being_validated(row):
+            return
         if is_frozen:
             raise dataclasses.FrozenInstanceError(
                 f"nothing was changed: {cls.__name__} is frozen. Use the table's update() method"
@@ -224,7 +285,7 @@ def _setter(cls: Any, name: str, kind: Kind) -> Callable[[Live, Any], None]:
         try:
             write(row, value)
         except UsageError:
-            # pydantic runs a model's validators again on a row that FastAPI returns.
+            # The validator of another model may assign what a row in it has already.
             if getattr(row, name) != value:
                 raise
 

@@ -52,6 +52,7 @@ class Threads:
         self.is_thrifty = is_thrifty
         #: How many calls its threads have taken from the queue.
         self.taken = 0
+        self._rest = _REST
         self.forget()
         _threads.add(self)
 
@@ -107,7 +108,7 @@ class Threads:
         while True:
             with self._changed:
                 self._idle += 1
-                self._changed.wait_for(lambda: self._waiting, _REST)
+                self._changed.wait_for(lambda: self._waiting or not self._rest, self._rest)
                 self._idle -= 1
                 if not self._waiting:
                     self._count -= 1
@@ -116,6 +117,12 @@ class Threads:
                 self.taken += 1
             work()
             del work  # release its references before this thread waits
+
+    def retire(self) -> None:
+        """From now on a thread ends as soon as it has nothing to do."""
+        with self._changed:
+            self._rest = 0.0
+            self._changed.notify_all()
 
     def finish(self) -> None:
         """Waits until nothing is left to do."""
@@ -259,6 +266,43 @@ class Loop:
         rung = self._listening.get(number)
         if rung is not None and not rung.done():
             rung.set_result(None)
+
+
+class Unawaited:
+    """The calls that go on although no task waits for them any more."""
+
+    _ends = _forks.ProcessLocal(set[threading.Event])
+
+    async def call(self, threads: Threads, work: Callable[[], T]) -> T:
+        """As ``Loop.call``. It counts from the moment at which its task is cancelled."""
+        end = threading.Event()
+        try:
+            return await here().call(threads, self._run, work, end)
+        except asyncio.CancelledError:
+            self._add(end)
+            raise
+
+    async def leave(self, threads: Threads, work: Callable[[], object]) -> None:
+        """As ``Loop.leave``."""
+        end = threading.Event()
+        await here().leave(threads, partial(self._run, work, end))
+        self._add(end)
+
+    def ends(self) -> list[threading.Event]:
+        """An event for each call that goes on now."""
+        return [*self._ends]
+
+    def _add(self, end: threading.Event) -> None:
+        self._ends.add(end)
+        if end.is_set():
+            self._ends.discard(end)
+
+    def _run(self, work: Callable[[], T], end: threading.Event) -> T:
+        try:
+            return work()
+        finally:
+            end.set()
+            self._ends.discard(end)
 
 
 def _outcome(work: Callable[[], Any]) -> tuple[Any, BaseException | None]:

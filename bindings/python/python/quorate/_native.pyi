@@ -7,7 +7,7 @@ build, and run ``python tests/stub_docs.py``.
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import datetime
 from os import PathLike
-from types import TracebackType
+from types import GenericAlias, TracebackType
 from typing import (
     Any,
     Generic,
@@ -15,17 +15,17 @@ from typing import (
     Protocol,
     Self,
     TypeAlias,
-    TypeVar,
     final,
     overload,
     type_check_only,
 )
 
-from typing_extensions import disjoint_base
+from typing_extensions import TypeVar, disjoint_base
 
 from ._exdb.dictionary import Class, Index
 from ._exdb.keys import WaitingKeys
 from ._exdb.statements import SqlTransaction
+from ._feeds import Filter
 from ._indexes import IndexOf
 from ._results import Result
 from ._statements import Fetched, Parameters
@@ -37,6 +37,9 @@ from .status import GuestStatus, Health, Recovery, Statistics, Status, Worker
 from .zookeeper._znodes import Request, Tree
 
 VERSION: str
+
+#: The type of `before` and `after` in a feed.
+_Row = TypeVar("_Row", covariant=True, default=Any)
 
 def plain_json(value: object) -> bytes | None: ...
 def forked() -> int: ...
@@ -155,6 +158,10 @@ def start_call(
     limit: float | None = None,
     run_limit: float | None = None,
 ) -> Ticket[bytes | Literal[False]] | None: ...
+def start_confirmation(database: Database, freshness: str | int | None) -> Ticket[bool] | None: ...
+def apply_schema(
+    database: Database, schema: Dictionary, dry_run: bool
+) -> tuple[str, list[str]]: ...
 def wait_for_connections() -> None: ...
 
 @final
@@ -166,7 +173,7 @@ class Statement:
     def losses(self) -> int: ...
     def hashes(self) -> list[int]: ...
     def start(
-        self, may_block: bool
+        self, may_block: bool, limit: float | None
     ) -> Ticket[_Answer | Literal[False]] | _Answer | Literal[False] | None: ...
     def finish(self) -> _Answer: ...
 
@@ -220,11 +227,19 @@ class Database:
     def reload(self) -> list[str]: ...
     def unmet(self, program: Dictionary) -> str | None: ...
     @staticmethod
-    def attach(name: str, options: dict[str, Any]) -> Database: ...
+    def attach(
+        name: str, options: dict[str, Any], program: Dictionary | None = None
+    ) -> Database: ...
     def workers(self) -> list[Worker]: ...
     def admit_workers(self) -> None: ...
     @staticmethod
-    def visit(address: str, options: dict[str, Any], canceller: Canceller) -> Database: ...
+    def visit(
+        address: str,
+        others: list[str],
+        options: dict[str, Any],
+        canceller: Canceller,
+        program: Dictionary | None,
+    ) -> Database: ...
     @staticmethod
     def open(name: str, dictionary: Dictionary, options: dict[str, Any]) -> Database: ...
     @staticmethod
@@ -245,7 +260,7 @@ class Database:
     ) -> Transaction: ...
     def begin_or_start(
         self, write: bool, serializable: bool, freshness: str | int | None
-    ) -> Transaction | Ticket[Transaction]: ...
+    ) -> Transaction | Ticket[tuple[Transaction, float]]: ...
     def begin_unconfirmed(self, write: bool = False, serializable: bool = False) -> Transaction: ...
     def listen(self) -> None: ...
     def start(self) -> None: ...
@@ -280,17 +295,11 @@ class Database:
     def runs_procedures_in_place(self) -> bool: ...
     def is_leader_hindered(self) -> bool: ...
     @overload
-    def subscribe(
-        self, *classes: str, kinds: list[str] | None = None, fields: list[str] | None = None
-    ) -> Events: ...
+    def subscribe(self, filter: Filter) -> Events[Any]: ...
     @overload
-    def subscribe(
-        self,
-        *classes: str,
-        kinds: list[str] | None = None,
-        fields: list[str] | None = None,
-        promptly: bool = False,
-    ) -> Events | None: ...
+    def subscribe(self, filter: Filter, promptly: bool = False) -> Events[Any] | None: ...
+    @property
+    def timeout(self) -> float | None: ...
     def may_have_changed(self, index: int) -> bool: ...
 
 @final
@@ -349,6 +358,7 @@ class Transaction:
         """The znodes, in a database that was opened with `coordination=True`."""
     def _will_retry(self, series: int, losses: int) -> int:
         """Internal: the caller runs it again after a conflict, so it may wait in line."""
+    def _interrupt(self) -> None: ...
     def _ask_for_turn(self) -> int:
         """Internal: its commit only waits in line, and ends with a conflict when its turn
         begins."""
@@ -637,17 +647,18 @@ class Handle:
     def __reduce__(self) -> tuple[type[Handle], tuple[int, int, int]]: ...
 
 @final
-class Events:
+class Events(Generic[_Row]):
     """One subscriber's changes, in commit order. As an iterator it waits for the next change,
     and ends when the database is closed."""
-    def __iter__(self) -> Events: ...
-    def __next__(self) -> Change: ...
+    def __class_getitem__(cls, key: Any) -> GenericAlias: ...
+    def __iter__(self) -> Events[_Row]: ...
+    def __next__(self) -> Change[_Row]: ...
     @property
     def is_ended(self) -> bool:
         """True if the database is closed, and every change was taken."""
-    def next(self, timeout: float | None = None) -> Change | None:
+    def next(self, timeout: float | None = None) -> Change[_Row] | None:
         """The next change; None if none arrives within `timeout` seconds, or the feed has ended."""
-    def poll(self, bell: ReadyQueue, number: int) -> Change | None:
+    def poll(self, bell: ReadyQueue, number: int) -> Change[_Row] | None:
         """The next change, if one is queued. Otherwise the queue `bell` gets the token `number`
         once a change arrives or the feed ends. This is for `quorate.aio`."""
 
@@ -713,8 +724,9 @@ class ReadyQueue:
     def wait(self) -> list[int]: ...
 
 @final
-class Change:
+class Change(Generic[_Row]):
     """One transaction's change to one record."""
+    def __class_getitem__(cls, key: Any) -> GenericAlias: ...
     @property
     def kind(self) -> str:
         """ "insert", "update" or "delete"."""
@@ -725,10 +737,10 @@ class Change:
     def class_name(self) -> str:
         """The class of the record."""
     @property
-    def before(self) -> Any:
+    def before(self) -> _Row:
         """The record before; none if it is new."""
     @property
-    def after(self) -> Any:
+    def after(self) -> _Row:
         """The record now; none if it is gone."""
     @property
     def changed(self) -> tuple[str, ...]:

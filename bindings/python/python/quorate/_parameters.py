@@ -9,7 +9,8 @@ import warnings
 from datetime import date, datetime, time, timezone
 from decimal import Decimal
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
-from typing import Any
+from typing import Any, NamedTuple
+from uuid import UUID
 
 from . import _native, _times
 from ._errors import FieldError
@@ -21,10 +22,30 @@ _DEPTH_MAX = 64
 _ROUNDING_MAX = Decimal("0.005")
 
 
+class Digits(NamedTuple):
+    """A ``Decimal``. It is passed as ``text`` if it meets text or a decimal, else as ``number``."""
+
+    text: str
+    #: A double, or an integer if only that is exact.
+    number: int | float
+    #: What it means to pass the number.
+    warning: str | None = None
+    refusal: str | None = None
+
+
+class Roundable(Decimal):
+    """A ``Decimal`` whose caller knows that a double keeps all digits that count."""
+
+
 def stored(value: object) -> tuple[object, str]:
-    """None, a number, text or bytes; and "list", "dict" or "address" if text stands for that."""
+    """None, a number, text or bytes; and "list", "dict", "address" or "uuid" if text stands for
+    that. Or else ``Digits`` and "decimal"."""
     if type(value) in (IPv4Address, IPv6Address, IPv4Network, IPv6Network):
         return str(value), "address"
+    if isinstance(value, UUID):
+        return str(value), "uuid"
+    if isinstance(value, Decimal):
+        return _digits(value), "decimal"
     plain = _plain(value)
     if isinstance(plain, dict | list | tuple):
         text = json.dumps(_in_json(plain, 0), ensure_ascii=False, separators=(",", ":"))
@@ -37,22 +58,33 @@ def warn(text: str) -> None:
     warnings.warn(text, RuntimeWarning, stacklevel=_times._level_of_program())
 
 
-def _number(value: Decimal) -> int | float:
-    """SQL has no decimals, so this is a double, or an integer if only that is exact."""
-    near = float(value)
-    if not value.is_finite():
-        return near
+def _digits(value: Decimal) -> Digits:
+    text, near = str(value), float(value)
+    if not value.is_finite() or isinstance(value, Roundable):
+        return Digits(text, near)
     if -(2**63) <= value < 2**63 and value == int(value):
-        return near if near == int(value) else int(value)
+        return Digits(text, near if near == int(value) else int(value))
     if value in (Decimal(repr(near)), Decimal.from_float(near)):
-        return near
+        return Digits(text, near)
     if not math.isfinite(near) or abs(value - Decimal.from_float(near)) >= _ROUNDING_MAX:
-        raise FieldError(
+        refusal = (
             f"nothing was run: SQL keeps about 15 digits and would round {value!r} to {near!r}. "
-            "Store it as text, or as an integer in its smallest unit"
+            "Store it as a decimal, or as an integer in its smallest unit"
         )
-    warn("SQL rounds a Decimal to about 15 digits. Call quantize() first, or store it as text")
-    return near
+        return Digits(text, near, refusal=refusal)
+    warning = (
+        "SQL rounds a Decimal to about 15 digits. Call quantize() first, or use a decimal column"
+    )
+    return Digits(text, near, warning)
+
+
+def _number(value: Decimal) -> int | float:
+    _, number, warning, refusal = _digits(value)
+    if refusal:
+        raise FieldError(refusal)
+    if warning:
+        warn(warning)
+    return number
 
 
 def _plain(value: Any) -> Any:
@@ -60,6 +92,8 @@ def _plain(value: Any) -> Any:
         return value
     if isinstance(value, Decimal):
         return _number(value)
+    if isinstance(value, UUID):
+        return str(value)
     if isinstance(value, bytearray | memoryview):
         return bytes(value)
     if isinstance(value, date) and value == value:  # pandas' NaT is a date, and equal to nothing

@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
+import itertools
+import logging
 import os
-import types
+import re
 import weakref
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
+from datetime import timedelta
 from enum import Enum
 from ipaddress import IPv4Address, IPv6Address, ip_address
 from pathlib import Path
+from types import UnionType
 from typing import (
     Annotated,  # noqa: F401 (for the examples)
     Any,
@@ -22,7 +27,7 @@ from typing import (
 
 from . import _classes, _indexes, _native
 from ._classes import Kind, Member
-from ._errors import OpenError, ParameterError, SchemaError
+from ._errors import Error, OpenError, ParameterError, SchemaError
 from ._native import Dictionary, Handle, Row
 
 T = TypeVar("T")
@@ -30,6 +35,14 @@ T = TypeVar("T")
 #: The classes from which a schema was made. Beside a schema in text, a class's types do not tell
 #: how its values are stored: a ``Decimal`` may be a double there, and a dict a struct.
 _DECLARED: weakref.WeakSet[type] = weakref.WeakSet()
+
+#: The schemas that were made of classes. One with two types of one name has what releases before
+#: 0.3 made of the same classes, and the names that this lacks.
+_MERGED = weakref.WeakKeyDictionary[Dictionary, tuple[Dictionary | None, list[str]]]()
+
+_Options = dict[str, Any]
+
+_log = logging.getLogger("quorate")
 
 
 def schema(name: str, *classes: type, drop: Iterable[str] = ()) -> Dictionary:
@@ -39,7 +52,8 @@ def schema(name: str, *classes: type, drop: Iterable[str] = ()) -> Dictionary:
     ``X | None`` may be None, ``list[X]`` is a vector, an ``Enum`` with whole numbers is an enum. A
     dataclass that is among ``classes`` is a reference to its record, another one is a struct.
     ``IPv4Address`` is ``unsigned<4>``; ``IPv6Address``, or a union of both, is ``varbinary<16>``.
-    ``UUID``, ``Decimal``, ``StrEnum`` and ``dict`` are stored as text.
+    ``UUID``, ``Decimal``, ``StrEnum`` and ``dict`` are stored as text. With
+    ``Annotated[Decimal, "decimal"]`` and ``Annotated[UUID, "uuid"]`` indexes and SQL know them too.
 
     An ``Index`` attribute declares an index. ``__indexes__`` declares any index, ``expires`` and
     ``keep`` as schema text does:
@@ -77,10 +91,101 @@ def schema(name: str, *classes: type, drop: Iterable[str] = ()) -> Dictionary:
     };
     drop class Runway;
     """
-    declared: dict[str, str] = {}
-    text = [_declare(cls, classes, declared, is_class=True) for cls in classes]
-    text += [f"drop class {dropped};" for dropped in drop]
-    return Dictionary("\n".join([f"declare database {name};", *declared.values(), *text]))
+    dropped = [f"drop class {it};" for it in drop]
+
+    def write(types: _Types) -> Dictionary:
+        text = [_declare(cls, cls.__name__, types) for cls in classes]
+        return Dictionary("\n".join([f"declare database {name};", *types.texts(), *text, *dropped]))
+
+    for cls in classes:
+        _warn_of_lost_rules(cls)
+    made = write(types := _Types(classes, may_merge=False))
+    _MERGED[made] = None, []
+    if types.qualified:
+        with contextlib.suppress(Error):
+            _MERGED[made] = write(_Types(classes, may_merge=True)), types.qualified
+    return made
+
+
+class _Types:
+    """The enums and structs of a schema, each under a name of its own. With ``may_merge`` the
+    first type of a name stands for all, as in releases before 0.3."""
+
+    def __init__(self, classes: tuple[type, ...], *, may_merge: bool) -> None:
+        self.classes = classes
+        #: The names of the types whose own name was taken.
+        self.qualified: list[str] = []
+        self._may_merge = may_merge
+        self._names: dict[type, str] = {}
+        self._texts: dict[str, str] = {}
+
+    def texts(self) -> list[str]:
+        return [*self._texts.values()]
+
+    def name_of(self, cls: type) -> str:
+        """Declares the type at its first use."""
+        if cls not in self._names:
+            self._names[cls] = self._declare(cls)
+        return self._names[cls]
+
+    def _declare(self, cls: type) -> str:
+        own = cls.__name__
+        if self._may_merge and own in self._texts:
+            return own
+        inner = cls.__qualname__.rpartition("<locals>.")[2].replace(".", "_")
+        numbered = (f"{own}_{number}" for number in itertools.count(2))
+        in_module = f"{cls.__module__.rpartition('.')[2].strip('_')}_{inner}"
+        for name in itertools.chain([own, inner, in_module], numbered):
+            text = _enum(cls, name) if issubclass(cls, Enum) else _declare(cls, name, self)
+            if self._texts.setdefault(name, text) == text:
+                break
+        self.qualified += [name] * (name != own)
+        return name
+
+
+def open_with(
+    dictionary: Dictionary, opens: Callable[[Dictionary, _Options], T], options: _Options
+) -> T:
+    """Opens a database, also one in which an earlier release has merged two types."""
+    try:
+        return opens(dictionary, options)
+    except OpenError as error:
+        if error._cause != "schema" or dictionary not in _MERGED:
+            raise
+        merged, names = _MERGED[dictionary]
+        if merged is None:
+            error.add_note(
+                "If a new field has a default_factory, declare it as `X | None`, or give it a "
+                "constant default"
+            )
+            raise
+    opened = opens(merged, options)
+    _warn_of_merged(names)
+    return opened
+
+
+def _warn_of_merged(names: list[str]) -> None:
+    _log.warning(
+        "the database has no type %s, because an earlier release took it for another type of its "
+        "name, so some of its values cannot be stored. Rename the type, and move its values to a "
+        "new field",
+        ", ".join(names),
+    )
+
+
+def _warn_of_lost_rules(cls: type) -> None:
+    def rules(of: type) -> set[str]:
+        found = (re.match(r"\s*(expires|keep)\b", it) for it in getattr(of, "__indexes__", ()))
+        return {it[1] for it in found if it}
+
+    for base in cls.__mro__[1:]:
+        if lost := rules(base) - rules(cls):
+            _log.warning(
+                "%s lacks the rule `%s` of %s, because its own __indexes__ replaces the base's. To "
+                "keep the rule, begin the list with *%s.__indexes__",
+                *(cls.__name__, min(lost), base.__name__, base.__name__),
+            )
+            return
 
 
 def read(given: str | Dictionary | os.PathLike[str]) -> Dictionary:
@@ -112,12 +217,16 @@ def text_of(file: os.PathLike[str]) -> str:
 
 def expect(database: _native.Database, program: Dictionary | None) -> None:
     """Closes a worker's or guest's database unless it has all that the program declares."""
-    if program is not None and (unmet := database.unmet(program)):
-        database.close()
-        raise OpenError(
-            f"the database was not opened: {unmet}. Apply the new schema on the nodes first, or "
-            "correct the application's schema"
-        )
+    if program is None or not (unmet := database.unmet(program)):
+        return
+    merged, names = _MERGED.get(program, (None, []))
+    if merged is not None and not database.unmet(merged):
+        return _warn_of_merged(names)
+    database.close()
+    raise OpenError(
+        f"the database was not opened: {unmet}. Run `quorate schema apply` first, or correct the "
+        "application's schema"
+    )
 
 
 def fields(record: Any) -> dict[str, Any]:
@@ -168,10 +277,10 @@ def _names(cls: type) -> Iterator[str]:
     return (field.name for field in dataclasses.fields(cls) if field.init)
 
 
-def _declare(cls: type, classes: tuple[type, ...], declared: dict[str, str], is_class: bool) -> str:
-    lines = []
+def _declare(cls: type, name: str, types: _Types) -> str:
+    lines, is_class = [], cls in types.classes
     for member in _classes.members(cls).values():
-        kind = _type(member.kind, classes, declared)
+        kind = _type(member.kind, types)
         is_nullable = member.kind.is_nullable and not kind.startswith(("ref<", "autoid"))
         prefix = "nullable " if is_nullable else ""
         lines.append(f"{prefix}{kind} {_named(cls, member.name)}{_default(cls, member)};")
@@ -182,43 +291,39 @@ def _declare(cls: type, classes: tuple[type, ...], declared: dict[str, str], is_
         lines.append("list;")
     _DECLARED.add(cls)
     what = "class" if is_class else "struct"
-    return "\n    ".join([f"{what} {_named(cls, cls.__name__)} {{", *lines]) + "\n};"
+    return "\n    ".join([f"{what} {_named(cls, cls.__name__, name)} {{", *lines]) + "\n};"
 
 
-def _named(cls: type, name: str) -> str:
+def _named(cls: type, name: str, in_schema: str | None = None) -> str:
     """A name followed by its former names, in schema syntax."""
     former = getattr(cls, "__was__", {}).get(name, ())
-    return " was ".join([name, *([former] if isinstance(former, str) else former)])
+    return " was ".join([in_schema or name, *([former] if isinstance(former, str) else former)])
 
 
-def _type(kind: Kind, classes: tuple[type, ...], declared: dict[str, str]) -> str:
-    """A type in schema syntax. An enum or struct is added to ``declared``."""
-    cls = kind.base
+def _type(kind: Kind, types: _Types) -> str:
+    """A type in schema syntax."""
     if kind.text is not None:
         return kind.text
     if kind.item is not None:
-        return f"vector<{_type(kind.item, classes, declared)}>"
-    name: str = cls.__name__
-    if cls in classes:
-        return f"ref<{name}>"
-    if name not in declared and issubclass(cls, Enum):
-        members = [f"{_named(cls, member.name)} = {member.value}" for member in cls]
-        members += [f"drop member {dropped}" for dropped in getattr(cls, "__drop__", ())]
-        declared[name] = f"enum {_named(cls, name)} {{ {', '.join(members)} }};"
-    elif name not in declared:
-        text = _declare(cls, classes, declared, is_class=False)
-        declared[name] = text
-    return name
+        return f"vector<{_type(kind.item, types)}>"
+    return f"ref<{kind.base.__name__}>" if kind.base in types.classes else types.name_of(kind.base)
+
+
+def _enum(cls: type[Enum], name: str) -> str:
+    members = [f"{_named(cls, member.name)} = {member.value}" for member in cls]
+    members += [f"drop member {dropped}" for dropped in getattr(cls, "__drop__", ())]
+    return f"enum {_named(cls, cls.__name__, name)} {{ {', '.join(members)} }};"
 
 
 def _default(cls: type, member: Member) -> str:
     name, kind, value = member
-    is_empty = isinstance(value, list | tuple | bytes) and not value
+    is_empty = isinstance(value, list | tuple | set | frozenset | bytes) and not value
     if value is dataclasses.MISSING or value is None or is_empty:
         return ""
     if isinstance(value, Enum) and (kind.text is None or kind.load != kind.base):
         return f" = {value.name}"
-    if kind.text == "string" and not (kind.is_spelled and isinstance(value, str)):
+    is_text = kind.text == "string" and not (kind.is_spelled and isinstance(value, str))
+    if is_text or kind.text in _classes.TEXT_TYPES or kind.base is timedelta:
         value = _classes.stored(kind, value, f"{cls.__name__}.{name}")
     if isinstance(value, bool):
         return f" = {str(value).lower()}"
@@ -247,7 +352,7 @@ def _loaded(hint: Any, value: Any) -> Any:
     args = get_args(hint)
     if value is None:
         return None
-    if get_origin(hint) in (Union, types.UnionType):
+    if get_origin(hint) in (Union, UnionType):
         return _loaded(next(arg for arg in args if arg is not type(None)), value)
     if hint in (IPv4Address, IPv6Address):
         return ip_address(value)

@@ -20,6 +20,8 @@ class Way(NamedTuple):
     name: str
     options: dict[str, Any]
     wait: float = 0
+    #: The schema whose names the process uses.
+    program: _native.Dictionary | None = None
 
     def attach(self, is_cancelled: Callable[[], bool] = bool) -> _native.Database:
         if not isinstance(self.wait, int | float) or not self.wait >= 0:
@@ -29,7 +31,7 @@ class Way(NamedTuple):
         end = time.monotonic() + self.wait
         while True:  # not in the extension, where the wait would go on after an interrupt
             try:
-                return _native.Database.attach(self.name, self.options)
+                return _native.Database.attach(self.name, self.options, self.program)
             except OpenError as error:
                 is_missing = getattr(error, "_cause", None) == "no owner"
                 if not is_missing or time.monotonic() >= end or is_cancelled():

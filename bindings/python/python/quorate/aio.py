@@ -7,8 +7,9 @@ fresh read is awaited on the event loop, and needs no thread::
     async with db.transaction() as tx:
         tx.Note.insert(text="hello")
 
-If a task is cancelled while it waits, its call continues, and ``asyncio.run`` waits for the call
-before it returns. Any number of event loops may use a database, each in a thread of its own.
+A cancelled task returns at once, and what has not begun is dropped. A commit or call that it has
+awaited continues; ``close`` and ``asyncio.run`` wait for that. Any number of event loops may
+use a database, each in a thread of its own.
 """
 
 from __future__ import annotations
@@ -16,13 +17,14 @@ from __future__ import annotations
 import asyncio
 import os
 import threading
-from collections.abc import AsyncGenerator, Callable, Iterable, Sequence
+from collections.abc import AsyncGenerator, Callable, Coroutine, Iterable, Sequence
 from contextlib import AbstractAsyncContextManager
 from functools import partial
-from typing import Any, TypedDict, TypeVar, Unpack, cast
+from typing import Any, TypedDict, TypeVar, Unpack, cast, overload
 
-from . import _database, zookeeper
+from . import _database, _native, zookeeper
 from ._aio.changes import Changes
+from ._aio.deadlines import Deadline
 from ._aio.jobs import Call, Run, Sql
 from ._aio.recipes import (
     Barrier,
@@ -38,6 +40,7 @@ from ._aio.recipes import (
 from ._aio.requests import Block, Requests
 from ._aio.sessions import Session, Watch
 from ._database import Cluster
+from ._feeds import FeedOptions, filter_of
 from ._freshness import Freshness
 from ._loops import Threads, here
 from ._native import Canceller, Change, Committed, Dictionary, StatusServer, Transaction
@@ -79,6 +82,7 @@ __all__ = [
 ]
 
 T = TypeVar("T")
+_R = TypeVar("_R")
 
 #: Unlimited threads, for rare calls that may wait for each other.
 _patient = Threads()
@@ -143,14 +147,23 @@ class Database:
         block.freshness = unknown.pop("freshness", None)
         if unknown:
             raise TypeError(f"transaction() got an unexpected keyword argument {min(unknown)!r}")
-        block.tx = None
+        block.tx = block.deadline = None
         return block
 
-    async def run(self, body: Callable[[Transaction], T], **options: Unpack[_Run]) -> T:
-        """As ``quorate.Database.run``. ``body`` runs in another thread, so it may block. Short
-        bodies share one thread, and their commits are awaited on the loop."""
-        job = Run(self.blocking, body, **options)
-        return await self._requests.finish(job, self._requests.waits)
+    @overload
+    async def run(
+        self, body: Callable[[Transaction], Coroutine[Any, Any, T]], **options: Unpack[_Run]
+    ) -> T: ...
+    @overload
+    async def run(self, body: Callable[[Transaction], T], **options: Unpack[_Run]) -> T: ...
+    async def run(self, body: Callable[[Transaction], Any], **options: Unpack[_Run]) -> Any:
+        """As ``quorate.Database.run``. An ``async def`` runs on the loop, and may await. A plain
+        function runs in another thread, so it may block.
+
+        Cancelling drops a body that has not begun, and all retries. A plain body that is running
+        goes on and may commit, but a long ``tx.sql`` in it raises."""
+        native, deadline = await self._begin_request()
+        return await self._requests.run(Run(native, deadline, body, **options))
 
     async def sql(
         self,
@@ -159,33 +172,56 @@ class Database:
         *,
         freshness: Freshness | int | None = None,
     ) -> Result:
-        """As ``quorate.Database.sql``. If it is cancelled, a long statement is aborted and changes
-        nothing. A short one, or one whose commit has begun, continues."""
-        job = Sql(await self._requests.native(), statement, parameters, freshness)
-        return await self._requests.finish(job, self._requests.waits)
+        """As ``quorate.Database.sql``. If it is cancelled before its commit is submitted, it
+        changes nothing."""
+        job = Sql(*await self._begin_request(), statement, parameters, freshness)
+        await self._requests.finish(job, self._requests.waits)
+        return job.result
 
     async def call(self, procedure: str, *arguments: Any, **limits: Unpack[_Limits]) -> Any:
-        """As ``quorate.Database.call``."""
-        requests = self._requests
-        native = await requests.native()
-        threads = requests.procedures if native.runs_procedures_in_place else requests.waits
-        return await requests.finish(Call(native, procedure, arguments, **limits), threads)
+        """As ``quorate.Database.call``. If it is cancelled, the call continues."""
+        requests, job = (
+            self._requests,
+            Call(*await self._begin_request(), procedure, arguments, **limits),
+        )
+        is_in_place = job.native.runs_procedures_in_place
+        await requests.finish(job, requests.procedures if is_in_place else requests.waits)
+        return job.result
 
+    async def _begin_request(self) -> tuple[_native.Database, Deadline]:
+        native = await self._requests.native()
+        return native, Deadline(native, self._requests.outage)
+
+    @overload
     def changes(
-        self,
-        *classes: str,
-        kinds: str | Iterable[str] | None = None,
-        fields: str | Iterable[str] | None = None,
-    ) -> AsyncGenerator[Change, None]:
-        """Every change of these classes, or of all, starting with the first iteration. ``kinds``
-        and ``fields`` are those of ``quorate.Database.subscribe``.
+        self, *classes: str, **options: Unpack[FeedOptions]
+    ) -> AsyncGenerator[Change[Any], None]: ...
+    @overload
+    def changes(
+        self, cls: type[_R], /, **options: Unpack[FeedOptions]
+    ) -> AsyncGenerator[Change[_R | None], None]: ...
+    @overload
+    def changes(
+        self, *classes: str | type, **options: Unpack[FeedOptions]
+    ) -> AsyncGenerator[Change[Any], None]: ...
+    def changes(
+        self, *classes: str | type, **options: Unpack[FeedOptions]
+    ) -> AsyncGenerator[Change[Any], None]:
+        """Every change of these classes, or of all, from this call on. The arguments are those of
+        ``quorate.Database.subscribe``.
 
         A subscriber needs no thread, and no commit waits for it. A subscriber that is too slow gets
         a ``LaggedError`` in place of the missed changes. Later changes are complete again, so it
         may reread the data and continue with the same iterator. Cancelling a wait loses no change.
         In a worker whose owner is stalled, the first iteration may raise that error too.
         """
-        return Changes(self._requests, classes, kinds, fields)
+        return Changes(self._requests, filter_of(*classes, **options))
+
+    async def apply_schema(
+        self, schema: str | Dictionary | os.PathLike[str], *, dry_run: bool = False
+    ) -> str:
+        """As ``quorate.Database.apply_schema``. If it is cancelled, the change continues."""
+        return await here().call(_patient, self.blocking.apply_schema, schema, dry_run=dry_run)
 
     @property
     def name(self) -> str:
@@ -312,8 +348,10 @@ class Database:
         await here().call(_patient, self.blocking.detach)
 
     async def close(self) -> None:
-        """Closes the database; refused while transactions are open."""
-        await here().call(_patient, self.blocking.close)
+        """Closes the database; refused while transactions are open. It first waits for the commits
+        and calls of cancelled tasks, for ``timeout`` at most."""
+        await asyncio.sleep(0)  # so that a task that was just cancelled hears of it
+        await here().call(_patient, self._requests.close)
 
     async def __aenter__(self) -> Database:
         return self
@@ -369,7 +407,7 @@ async def open_node(
 
 
 async def visit(
-    address: str,
+    address: str | Iterable[str],
     schema: str | Dictionary | os.PathLike[str] | None = None,
     **options: Unpack[VisitOptions],
 ) -> Database:

@@ -97,6 +97,7 @@ from ._exdb.ranges import whole
 from ._exdb.scan import Scan
 from ._exdb.statements import Lent, SqlTransaction, with_naive_times
 from ._exdb.waits import WriteLock, await_answer, changes
+from ._feeds import filter_of
 from ._native import BaseConnection, BaseCursor, BaseObject, Slot
 from ._statements import Description, Fetched, Parameters, Statements
 
@@ -661,7 +662,7 @@ class Connection(BaseConnection):
             watch, events = None, self._events.get(id)
             if events is None:
                 watch = self._slot.ask("watch")  # a release while it subscribes counts too
-                events = self._events[id] = self.database._native.subscribe(cls)
+                events = self._events[id] = self.database._native.subscribe(filter_of(cls))
             for change in changes(events, self._slot, watch):
                 if kind in change.changed if is_field else kind == change.kind:
                     return Object(self, self._class(cls), change.after or change.before)

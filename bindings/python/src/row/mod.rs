@@ -207,6 +207,20 @@ impl Row {
 }
 
 impl Row {
+    /// An argument that must be a row.
+    #[inline]
+    pub(crate) fn of<'a>(given: &'a Bound<'_, PyAny>) -> PyResult<&'a Row> {
+        given.cast::<Row>().map(Bound::get).or_else(|_| {
+            let kind = given.get_type().name()?;
+            let advice = match given.hasattr("_quorate_row")? {
+                true => format!(". Pass tx.table({kind}).untyped(row)"),
+                false => String::new(),
+            };
+            let message = format!("nothing was changed: expected a Row, not {kind}{advice}");
+            Err(error(given.py(), "FieldTypeError", message))
+        })
+    }
+
     /// The value of a field, if the record is as it was read and the name is interned.
     #[inline]
     pub(crate) fn field_as_read<'py>(

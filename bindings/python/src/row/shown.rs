@@ -39,6 +39,8 @@ impl Shown<'_> {
     ) -> PyResult<Bound<'py, PyAny>> {
         let value = if self.class.is_settled_later[position] {
             self.settled_value(py, position)
+        } else if let Some(text_type) = self.class.text_types[position] {
+            crate::text_types::object(text_type, values::field(py, &self.record(), position)?)
         } else {
             values::field(py, &self.record(), position)
         };

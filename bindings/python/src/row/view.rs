@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
 use pyo3::types::{PyDict, PyString, PyTuple, PyType};
-use quorate::schema::{ClassDef, IndexForm, Type};
+use quorate::schema::{ClassDef, FieldId, IndexForm, TextType, Type};
 use quorate::{Dictionary as Schema, Lookup, Value};
 
 use super::attributes::Attributes;
@@ -77,6 +77,8 @@ pub(crate) struct RowClass {
     /// By position, true for a field that may get its value only at the commit: the autoid, and
     /// references to new records.
     pub(crate) is_settled_later: Vec<bool>,
+    /// By position.
+    pub(super) text_types: Vec<Option<TextType>>,
     /// The lookup of each index, cached on first use.
     pub(crate) lookups: Vec<OnceLock<Lookup>>,
 }
@@ -95,6 +97,7 @@ impl RowClass {
             }
             let is_settled_later =
                 class.fields.iter().map(|field| is_settled_later(schema, &field.ty));
+            let ids = (0..class.fields.len() as u32).map(FieldId);
             let live: Vec<_> = schema.shown_fields(class).map(|(id, _)| id.0 as usize).collect();
             let live_names = PyTuple::new(py, live.iter().map(|at| &names[*at]))?.unbind();
             Ok(Arc::new(RowClass {
@@ -105,6 +108,7 @@ impl RowClass {
                 names,
                 fields: fields.unbind(),
                 is_settled_later: is_settled_later.collect(),
+                text_types: ids.map(|id| schema.text_type(class.id, id)).collect(),
                 lookups: vec![OnceLock::new(); class.indexes.len()],
                 live,
                 live_names,

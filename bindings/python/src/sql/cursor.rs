@@ -74,7 +74,7 @@ impl SqlCursor {
         statement: &str,
         parameters: &Bound<'_, PyAny>,
     ) -> PyResult<()> {
-        let outcome = session.get().execute_in(transaction, statement, &Given::new(parameters)?)?;
+        let outcome = session.get().execute_in(transaction, statement, Given::new(parameters)?)?;
         self.cleared(session)?.show(outcome);
         Ok(())
     }

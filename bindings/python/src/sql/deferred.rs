@@ -5,12 +5,12 @@
 //! the schema or a statement that has to take its turn, is left to the blocking form.
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
-use quorate::{CommitError, Committed, Confirmation, Freshness};
+use quorate::{CommitError, CommitOptions, Committed, Freshness};
 use quorate_sql::{Deferred, Error, ErrorKind, Incomplete, SqlValue};
 
 use super::running::{self, Interrupter, Job, Watched};
@@ -19,24 +19,25 @@ use super::values::{Answer, Given, LastId, Outcome};
 use crate::database::Database;
 use crate::errors::{OrRaise, Raise};
 use crate::freshness;
-use crate::shortcuts::ConnectionCell;
 use crate::tickets::Ticket;
+use crate::transaction::commit_options;
 
 /// A greenlet starts a statement so often before it leaves it to a thread.
 const STARTS_MAX: usize = 3;
 /// Enough to tell keys apart. The event loop must not read a large value.
 const HASHED_BYTES_MAX: usize = 1024;
 
-/// A statement with its parameters, which may be started again.
+/// A statement with its parameters, which may be started again. Its caller waits for its freshness,
+/// once for all starts.
 #[pyclass(frozen, module = "quorate._native")]
 pub(crate) struct Statement {
     database: Py<Database>,
     text: String,
     given: Given,
+    /// In place of `given` if that has decimals, from the first start on.
+    settled: OnceLock<Given>,
     interrupter: Interrupter,
     freshness: Option<Freshness>,
-    /// The data was found fresh enough since the statement was given.
-    is_confirmed: AtomicBool,
     /// The node has caught up since the statement was given.
     is_fresh: AtomicBool,
     losses: AtomicU32,
@@ -49,8 +50,6 @@ enum Ran {
     /// It lost a conflict that this node knew of.
     Lost,
     NotHere,
-    /// It has not run, as the data may not be fresh enough.
-    Waits(Confirmation),
 }
 
 #[pymethods]
@@ -91,16 +90,18 @@ impl Statement {
 
     /// Runs the statement once, and gives its answer or a ticket for it. Either may be False: then
     /// nothing was written, and it is to be started again. None if it cannot be run this way, or
-    /// could take long while the caller may not block.
-    fn start(slf: &Bound<'_, Self>, may_block: bool) -> PyResult<Option<Py<PyAny>>> {
+    /// could take long while the caller may not block. `limit` is that of the commit, in seconds.
+    fn start(
+        slf: &Bound<'_, Self>,
+        may_block: bool,
+        limit: Option<f64>,
+    ) -> PyResult<Option<Py<PyAny>>> {
         let (py, this) = (slf.py(), slf.get());
+        let options = commit_options(py, false, limit)?;
         let database = this.database.get();
         let token = if may_block { Some(database.take(py)?) } else { database.try_take(py)?.ok() };
         let Some(token) = token else { return Ok(None) };
-        let ran = match this.confirm(&token) {
-            Some(confirmation) => Ok(Ran::Waits(confirmation)),
-            None => database.sessions.lend(|place| this.run(py, place, may_block)),
-        };
+        let ran = database.sessions.lend(|place| this.run(py, place, may_block, options));
         let started = ran.and_then(|ran| Statement::go_on(slf, ran));
         database.give_back(token); // not earlier: it blocks `close` until the ticket does
         started
@@ -125,20 +126,14 @@ impl Statement {
             given,
             interrupter: Interrupter::default(),
             freshness,
-            is_confirmed: AtomicBool::new(false),
+            settled: OnceLock::new(),
             is_fresh: AtomicBool::new(false),
             losses: AtomicU32::new(0),
         }
     }
 
-    /// What it has to wait for. One confirmation serves all its starts.
-    fn confirm(&self, token: &ConnectionCell) -> Option<Confirmation> {
-        if self.is_confirmed.load(Ordering::Relaxed) {
-            return None;
-        }
-        let confirmation = token.confirm(self.freshness);
-        self.is_confirmed.store(confirmation.is_none(), Ordering::Relaxed);
-        confirmation
+    fn given(&self) -> &Given {
+        self.settled.get().unwrap_or(&self.given)
     }
 
     /// Counts a conflict, and returns the answer that asks for another start.
@@ -150,12 +145,12 @@ impl Statement {
     fn job(&self) -> Job<'_> {
         Job {
             statement: &self.text,
-            given: self.given.clone(),
+            given: self.given().clone(),
             interrupter: Some(self.interrupter.clone()),
             is_pooled: true,
             most: None,
             freshness: self.freshness,
-            is_confirmed: self.is_confirmed.load(Ordering::Relaxed),
+            is_confirmed: true,
         }
     }
 
@@ -164,6 +159,7 @@ impl Statement {
         py: Python<'_>,
         place: &mut Option<Box<Watched>>,
         may_block: bool,
+        options: CommitOptions,
     ) -> PyResult<Ran> {
         let database = self.database.get();
         if !may_block && !place.as_mut().is_some_and(|watched| self.is_brief(watched)) {
@@ -172,11 +168,16 @@ impl Statement {
         let watched = Watched::at(py, database, place)?;
         watched.session.set_freshness(self.freshness);
         let shape = watched.compile(py, &self.text)?;
+        if !self.given().is_settled() {
+            let mut settled = self.given.clone();
+            settled.settle(py, &shape)?;
+            self.settled.get_or_init(|| settled);
+        }
         match shape.kind {
             Kind::Query => running::run(py, database, place, &shape, self.job()).map(Ran::Query),
             Kind::Write => {
                 let interrupter = Some(self.interrupter.clone());
-                let write = |watched: &mut Watched| self.write(watched, may_block);
+                let write = |watched: &mut Watched| self.write(watched, may_block, options);
                 watched.detached(py, &self.text, interrupter, write).map(|it| match it {
                     Some(deferred) => Ran::Write(deferred, shape),
                     None => Ran::Lost,
@@ -194,12 +195,19 @@ impl Statement {
     }
 
     /// None after a conflict.
-    fn write(&self, watched: &mut Watched, may_block: bool) -> Result<Option<Deferred>, Error> {
+    fn write(
+        &self,
+        watched: &mut Watched,
+        may_block: bool,
+        options: CommitOptions,
+    ) -> Result<Option<Deferred>, Error> {
         self.given.check(&mut watched.session, &self.text)?;
         let is_fresh = self.is_fresh.load(Ordering::Relaxed);
-        let may_submit =
-            |tx: &quorate::Transaction<'_>| may_block || self.database.get().is_commit_brief(tx);
-        let deferred = self.given.with_params(|params| {
+        let may_submit = |tx: &quorate::Transaction<'_>| {
+            let is_wanted = !self.interrupter.is_asked();
+            (is_wanted && (may_block || self.database.get().is_commit_brief(tx))).then_some(options)
+        };
+        let deferred = self.given().with_params(|params| {
             watched.session.write_deferred(&self.text, params, is_fresh, may_submit)
         });
         match deferred {
@@ -215,11 +223,6 @@ impl Statement {
             Ran::NotHere | Ran::Write(Deferred::Declined, _) => return Ok(None),
             Ran::Lost => return slf.get().lose(py).map(Some),
             Ran::Query(outcome) => return outcome.into_python(py)?.into_py_any(py).map(Some),
-            Ran::Waits(confirmation) => Ticket::of(database, confirmation, move |py, answer| {
-                answer.or_raise(py)?;
-                owned.get().is_confirmed.store(true, Ordering::Relaxed);
-                Ok(false)
-            }),
             Ran::Write(Deferred::Submitted(underway, incomplete), shape) => {
                 Ticket::of(database, underway, move |py, outcome| {
                     owned.get().complete(py, incomplete, shape, outcome)
@@ -254,7 +257,7 @@ impl Statement {
         let completed = database.sessions.lend(|place| {
             let session = &mut Watched::at(py, database, place)?.session;
             let completed = self
-                .given
+                .given()
                 .with_params(|params| session.complete(&self.text, params, incomplete, &committed));
             completed.map_err(|error| (error, &*self.text)).or_raise(py)
         })?;
@@ -287,10 +290,9 @@ pub(crate) fn run_on_hub<'py>(
     let statement = Statement::of(database.clone().unbind(), text.to_owned(), given, freshness);
     // Not by a ticket, whose interruption is taken for that of a commit.
     freshness::wait(py, database.get().confirm(py, freshness)?)?;
-    statement.is_confirmed.store(true, Ordering::Relaxed);
     let statement = Bound::new(py, statement)?;
     for _ in 0..STARTS_MAX {
-        let Some(mut answer) = Statement::start(&statement, false)? else { break };
+        let Some(mut answer) = Statement::start(&statement, false, None)? else { break };
         if let Ok(ticket) = answer.bind(py).cast::<Ticket>() {
             answer = ticket.get().wait_or_interrupt(py).or_else(|raised| {
                 raised.add_note(py, running::COMMIT_GOES_ON)?;

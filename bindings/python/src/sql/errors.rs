@@ -3,10 +3,10 @@
 use std::error::Error as _;
 
 use pyo3::prelude::*;
-use quorate::SchemaChangeError;
 use quorate_sql::{Error, ErrorKind};
 
-use crate::errors::{Raise, detailed, error, no_quorum};
+use crate::errors::{Raise, detailed};
+use crate::schema_change;
 
 /// An error with the statement that its offset counts in.
 impl Raise for (Error, &str) {
@@ -14,18 +14,9 @@ impl Raise for (Error, &str) {
         let (failure, statement) = self;
         let (kind, message) = (failure.kind(), failure.to_string());
         let offset = failure.offset().and_then(|at| Some(statement.get(..at)?.chars().count()));
-        match failure.source().and_then(|source| source.downcast_ref()) {
-            Some(SchemaChangeError::Unavailable { reason }) => {
-                return no_quorum(py, reason, message);
-            }
-            Some(SchemaChangeError::Denied { .. }) => return error(py, "DeniedError", message),
-            Some(SchemaChangeError::InDoubt { .. }) => {
-                // A change of the schema has no id: the schema itself tells how it ended.
-                return detailed(py, "InDoubtError", message, |it| {
-                    it.setattr("transaction_id", "")
-                });
-            }
-            _ => {}
+        let of_schema = failure.source().and_then(|source| source.downcast_ref());
+        if let Some(raised) = of_schema.and_then(|it| schema_change::of_cluster(py, it, &message)) {
+            return raised;
         }
         let class = match (failure.into_engine(), kind) {
             (Ok(quorate::Error::Exhausted { last, .. }), _) => return last.raise(py),

@@ -26,6 +26,7 @@ use quorate::forks::locks::Mutex;
 pub(crate) use self::cursor::SqlCursor;
 pub(crate) use self::deferred::Statement;
 pub(crate) use self::held::HeldRows;
+pub(crate) use self::running::Interrupter;
 use self::running::{Job, Watched};
 use self::session::Held;
 pub(crate) use self::session::SqlSession;
@@ -151,7 +152,7 @@ pub(crate) fn run_in<'py>(
     // An open transaction stands in for the token, unless it is a procedure's.
     transaction.get().inside(py, |_| ())?;
     let token = is_one_running().then(|| database.take(py)).transpose()?;
-    let outcome = database.sessions.lend(|it| running::run_in(transaction, it, statement, &given));
+    let outcome = database.sessions.lend(|it| running::run_in(transaction, it, statement, given));
     token.into_iter().for_each(|token| database.give_back(token));
     RESULT.import(py, "quorate._results", "Result")?.call1(outcome?.into_python(py)?)
 }

@@ -34,14 +34,14 @@ pub(super) const COMMIT_GOES_ON: &str =
 
 /// Ends one statement from another thread, also if that begins only later.
 #[derive(Clone, Default)]
-pub(super) struct Interrupter(Arc<AtomicBool>);
+pub(crate) struct Interrupter(Arc<AtomicBool>);
 
 impl Interrupter {
-    pub(super) fn interrupt(&self) {
+    pub(crate) fn interrupt(&self) {
         self.0.store(true, Ordering::Relaxed);
     }
 
-    fn is_asked(&self) -> bool {
+    pub(super) fn is_asked(&self) -> bool {
         self.0.load(Ordering::Relaxed)
     }
 }
@@ -85,8 +85,11 @@ pub(super) fn run(
     database: &Database,
     place: &mut Option<Box<Watched>>,
     shape: &Shape,
-    job: Job<'_>,
+    mut job: Job<'_>,
 ) -> PyResult<Outcome> {
+    if !job.given.is_settled() {
+        job.given.settle(py, shape)?;
+    }
     let watched = place.as_mut().expect("the statement was compiled on it");
     if !job.is_confirmed {
         freshness::wait(py, watched.session.confirm_statement())?;
@@ -123,7 +126,7 @@ pub(super) fn run_in(
     transaction: &Bound<'_, Transaction>,
     place: &mut Option<Box<Watched>>,
     statement: &str,
-    given: &Given,
+    mut given: Given,
 ) -> PyResult<Outcome> {
     let (py, lender) = (transaction.py(), transaction.get());
     let watched = Watched::at(py, lender.database.get(), place)?;
@@ -132,8 +135,12 @@ pub(super) fn run_in(
     watched.session.set_freshness(Some(Freshness::Local));
     let shape = watched.compile(py, statement);
     watched.session.set_freshness(freshness);
-    let inserts = shape?.inserts;
-    watched.arm(py, None)?;
+    let shape = shape?;
+    if !given.is_settled() {
+        given.settle(py, &shape)?;
+    }
+    let (given, inserts) = (&given, shape.inserts);
+    watched.arm(py, Some(lender.interrupter().clone()))?;
     let result =
         lender.detached(py, |tx| watched.execute(Some(tx), statement, given, inserts, None));
     if let Some(class) = watched.session.take_emptied() {

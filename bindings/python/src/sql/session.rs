@@ -145,7 +145,12 @@ impl SqlSession {
             !words.next_back().is_some_and(|word| word.eq_ignore_ascii_case("VALUES"));
         let (mut changes, mut chunk, mut bytes) = (0, Vec::new(), 0);
         for (step, parameters) in each.try_iter()?.enumerate() {
-            let given = Given::new(&parameters?);
+            let given = Given::new(&parameters?).and_then(|mut given| {
+                if !given.is_settled() {
+                    given.settle(py, &*self.with_held(py, |it| self.shape(py, it, statement))?)?;
+                }
+                Ok(given)
+            });
             bytes += given.as_ref().map_or(0, Given::bytes);
             let single = match given {
                 Ok(given) if may_gather && given.is_plain(is_compared) => {
@@ -275,7 +280,7 @@ impl SqlSession {
         &self,
         transaction: &Bound<'_, Transaction>,
         statement: &str,
-        given: &Given,
+        given: Given,
     ) -> PyResult<Outcome> {
         running::run_in(transaction, &mut self.lock(transaction.py())?.session, statement, given)
     }

@@ -6,11 +6,11 @@ use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
 use pyo3::types::PyTuple;
 use quorate::Dictionary as Schema;
-use quorate::schema::FieldDef;
-use quorate_sql::{Batch, Column, Description, StatementKind, Values};
+use quorate::schema::{FieldDef, TextType};
+use quorate_sql::{Batch, Column, Description, StatementKind, Values, declared_text_type};
 
 use super::values::{field_of, plain, typed};
-use crate::moments;
+use crate::{moments, text_types};
 
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Kind {
@@ -45,6 +45,9 @@ pub(super) struct Shape {
     pub(super) columns: Vec<Column>,
     /// For each column whose values have another form in Python than in SQL.
     fields: Vec<Option<(FieldDef, Arc<Schema>)>>,
+    text_types: Vec<Option<TextType>>,
+    /// The parameters that meet text or a decimal: position, name, and true for a bound of text.
+    pub(super) as_text: Vec<(usize, Option<String>, bool)>,
     head: PyOnceLock<[Py<PyTuple>; 3]>,
     row_type: PyOnceLock<Py<PyAny>>,
 }
@@ -91,11 +94,17 @@ impl Shape {
         let mut copied =
             || Arc::clone(&copy.get_or_insert_with(|| (address, Arc::new(schema.clone()))).1);
         let columns = description.columns.clone();
+        let text_type = |it: &Column| declared_text_type(it.declared_type.as_deref()?);
+        let as_text = description.as_text.iter().map(|&(at, is_ordered)| {
+            (at, description.parameters.get(at).cloned().flatten(), is_ordered)
+        });
         Shape {
             kind,
             inserts,
             queries_its_table: description.queries_its_table,
             fields: columns.iter().map(|it| Some((field_of(schema, it)?, copied()))).collect(),
+            text_types: columns.iter().map(text_type).collect(),
+            as_text: as_text.collect(),
             columns,
             head: PyOnceLock::new(),
             row_type: PyOnceLock::new(),
@@ -127,7 +136,13 @@ impl Shape {
         (row, column): (usize, usize),
     ) -> PyResult<Bound<'py, PyAny>> {
         let Some((field, schema)) = self.field(column) else {
-            return Ok(plain(py, &batch.get(row, column)));
+            let value = plain(py, &batch.get(row, column));
+            return match self.text_types[column] {
+                Some(text_type) => {
+                    Ok(text_types::object(text_type, value.clone()).unwrap_or(value))
+                }
+                None => Ok(value),
+            };
         };
         let series = batch.series(column).filter(|series| !series.is_null(row));
         let moment = match series.map(|series| &series.values) {

@@ -3,6 +3,7 @@
 //! SQL has five kinds of values. A column that is a field as it stands gets back the Python type of
 //! that field; an expression stays as SQL has it. `quorate/_parameters.py` has the other direction.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use pyo3::prelude::*;
@@ -23,6 +24,9 @@ use crate::values::{Handle, half_a_character, to_python};
 /// After so many values other threads have their turn.
 const VALUES_PER_TURN: usize = 4096;
 
+const ORDERED_AS_TEXT: &str = "a Decimal is compared with a column of text, in which 9.50 is \
+    greater than 20. Declare the field as decimal, or write COLLATE decimal after the column";
+
 /// Names and declared types of the columns, the rows, the changed rows, the last inserted id.
 pub(crate) type Answer<'py> =
     (Bound<'py, PyTuple>, Bound<'py, PyTuple>, Bound<'py, PyAny>, Option<u64>, Option<i64>);
@@ -35,6 +39,17 @@ pub(super) struct Given {
     pub(super) names: Option<Vec<String>>,
     /// The positions of the values that are text only because SQL has no such type, ascending.
     disguised: Vec<(usize, Disguise)>,
+    /// Each `Decimal` with its position, until [`Given::settle`] chooses its form.
+    decimals: Vec<(usize, Decimal)>,
+}
+
+/// `quorate._parameters.Digits`. Its `number` stands among the values.
+#[derive(Clone, FromPyObject)]
+struct Decimal {
+    text: String,
+    /// What it means to pass the number in place of the text.
+    warning: Option<String>,
+    refusal: Option<String>,
 }
 
 #[derive(Clone, Copy)]
@@ -42,6 +57,7 @@ enum Disguise {
     List,
     Dict,
     Address,
+    Uuid,
 }
 
 /// A statement that has run.
@@ -114,17 +130,52 @@ impl Given {
             return Ok(());
         }
         let stored = STORED.import(value.py(), "quorate._parameters", "stored")?.call1((value,))?;
-        let (stored, was): (Bound<'_, PyAny>, String) = stored.extract()?;
+        let (mut stored, was): (Bound<'_, PyAny>, String) = stored.extract()?;
+        if was == "decimal" {
+            self.decimals.push((self.values.len(), stored.extract()?));
+            stored = stored.getattr("number")?;
+        }
         let disguise = match was.as_str() {
             "list" => Some(Disguise::List),
             "dict" => Some(Disguise::Dict),
             "address" => Some(Disguise::Address),
+            "uuid" => Some(Disguise::Uuid),
             _ => None,
         };
         self.disguised.extend(disguise.map(|it| (self.values.len(), it)));
         let unknown =
             || error(value.py(), "FieldError", "a parameter has a type that SQL does not support");
         self.values.push(plain_parameter(&stored)?.ok_or_else(unknown)?);
+        Ok(())
+    }
+
+    #[inline]
+    pub(super) fn is_settled(&self) -> bool {
+        self.decimals.is_empty()
+    }
+
+    /// Makes each `Decimal` its digits if it meets text or a decimal, and else a number.
+    #[cold]
+    pub(super) fn settle(&mut self, py: Python<'_>, shape: &Shape) -> PyResult<()> {
+        let mut as_text = BTreeMap::<usize, bool>::new();
+        for (at, name, is_ordered) in &shape.as_text {
+            if let Some(at) = self.position(*at, name.as_deref()) {
+                *as_text.entry(at).or_default() |= is_ordered;
+            }
+        }
+        for (at, decimal) in std::mem::take(&mut self.decimals) {
+            let warning = match (as_text.get(&at), decimal.refusal) {
+                (Some(is_ordered), _) => {
+                    self.values[at] = decimal.text.into();
+                    is_ordered.then(|| ORDERED_AS_TEXT.to_owned())
+                }
+                (None, Some(refusal)) => return Err(error(py, "FieldError", refusal)),
+                (None, None) => decimal.warning,
+            };
+            if let Some(warning) = warning {
+                py.import("quorate._parameters")?.call_method1("warn", (warning,))?;
+            }
+        }
         Ok(())
     }
 
@@ -160,6 +211,10 @@ impl Given {
                      inet6_aton(?)"
                         .to_owned()
                 }
+                (Some(Disguise::Uuid), Compared::Other | Compared::Address) => {
+                    "a UUID, but its column is not text. For a binary column pass its .bytes"
+                        .to_owned()
+                }
                 _ => continue,
             };
             return Err(Error::parameter(format!(
@@ -176,13 +231,14 @@ impl Given {
         Ok(())
     }
 
+    /// Where the value of a statement's parameter stands.
+    fn position(&self, at: usize, name: Option<&str>) -> Option<usize> {
+        let Some(names) = &self.names else { return Some(at) };
+        names.iter().position(|it| name.is_some_and(|name| it == name || *it == name[1..]))
+    }
+
     fn disguise(&self, at: usize, name: Option<&str>) -> Option<Disguise> {
-        let at = match &self.names {
-            Some(names) => names
-                .iter()
-                .position(|it| name.is_some_and(|name| it == name || *it == name[1..]))?,
-            None => at,
-        };
+        let at = self.position(at, name)?;
         Some(self.disguised[self.disguised.binary_search_by_key(&at, |it| it.0).ok()?].1)
     }
 

@@ -1,34 +1,39 @@
 """The calls that do some work and then commit it: ``run``, ``sql`` and ``call``.
 
-A job is started, which gives a ticket, and is started again after a conflict. A job that cannot be
-done that way, or keeps losing, ends in its blocking form: that takes turns with its rivals. The
-blocking form also finishes the job of a cancelled task.
+A job is started, which gives a ticket, and is started again after a conflict. A statement or call
+that cannot be done that way ends in its blocking form. Of a cancelled job only a call goes on,
+and a start that has begun.
 """
 
 from __future__ import annotations
 
+import inspect
+import random
 import threading
 from abc import ABC, abstractmethod
 from collections.abc import Callable
-from time import thread_time
-from types import GeneratorType
+from time import monotonic, thread_time
+from types import CoroutineType, GeneratorType
 from typing import Any, Generic, TypeVar
 
 from .. import _native, _procedures
-from .._database import Database
-from .._errors import ConflictError
+from .._errors import ConflictError, ParameterError
 from .._functions import finished, plain
 from .._native import Committed, Ticket, Transaction
 from .._results import Result
 from .._statements import Parameters
+from .deadlines import Deadline
 
 T = TypeVar("T")
 
-#: So occasional conflicts are retried without a thread that waits.
+#: So occasional conflicts of a statement are retried without a thread that waits.
 _STARTS = 3
 
 #: A statement that takes so many seconds of processor time is completed in its thread.
 _LONG = 0.01
+
+#: A body that has lost more often than this gets no turns from the leader, so it backs off.
+_EAGER_LOSSES = 8
 
 
 class Job(ABC, Generic[T]):
@@ -36,7 +41,9 @@ class Job(ABC, Generic[T]):
 
     result: T
 
-    def __init__(self) -> None:
+    def __init__(self, native: _native.Database, deadline: Deadline) -> None:
+        self.native = native
+        self.deadline = deadline
         #: The request of the last start, until its outcome is taken.
         self.ticket: Ticket[Any] | None = None
         #: True while the job has neither a ticket nor a result, and has not failed.
@@ -44,6 +51,14 @@ class Job(ABC, Generic[T]):
         self.starts_left = _STARTS
         self._lock = threading.Lock()
         self._is_abandoned = False
+
+    def start_confirmation(self) -> Ticket[bool] | None:
+        """A ticket for the freshness that all its starts need."""
+        return None
+
+    def pause(self) -> float:
+        """The seconds to wait before its next start."""
+        return 0.0
 
     def start_on_loop(self) -> bool:
         """Runs it once, up to its ticket. False if that needs a thread."""
@@ -53,6 +68,7 @@ class Job(ABC, Generic[T]):
         """As ``start_on_loop``. If it cannot be done, no start is left."""
         with self._lock:
             if not self._is_abandoned:
+                self.deadline.check()
                 self._start_or_give_up()
 
     def _start_or_give_up(self) -> None:
@@ -66,67 +82,104 @@ class Job(ABC, Generic[T]):
         """Takes the conflict that the ticket raised."""
         raise conflict
 
-    @abstractmethod
-    def block(self) -> T:
+    def block(self) -> None:
         """Does what is due, in this thread."""
+        if self.is_wanted():
+            self.deadline.check()
+            self._block()
+
+    def _block(self) -> None:
+        raise AssertionError("a job without a blocking form has a start left")
+
+    def is_wanted(self) -> bool:
+        """True if what has not been submitted should still be done."""
+        return not self._is_abandoned
 
     def abandon(self) -> None:
         """Its task was cancelled."""
         self._is_abandoned = True
 
+    def may_outlive_task(self) -> bool:
+        """False if an abandoned job has left nothing to wait for, which spares a thread."""
+        # In this order: a start sets the ticket before it releases the lock.
+        return self._lock.locked() or self.ticket is not None or self.is_wanted()
+
     def outlive_task(self) -> None:
-        """Finishes an abandoned job in this thread."""
+        """Waits in this thread for what an abandoned job has submitted."""
         with self._lock:  # a start may still be running
             ticket = self.ticket
         if ticket is not None:
-            try:
-                self.succeed(ticket.wait())
-            except ConflictError as conflict:
-                self.lose(conflict)
+            self.succeed(ticket.wait())
         if self.is_due:
             self.block()
 
 
 class Run(Job[T]):
-    """``Database.run``. The body may block, so it never runs on the loop."""
+    """``Database.run``. A plain body may block, so it never runs on the loop."""
 
     def __init__(
         self,
-        database: Database,
-        body: Callable[[Transaction], T],
+        native: _native.Database,
+        deadline: Deadline,
+        body: Callable[[Transaction], Any],
         serializable: bool = False,
         attempts: int = 100,
     ) -> None:
-        super().__init__()
-        self.starts_left = min(_STARTS, attempts)
-        self._database = database
+        if attempts < 1:
+            raise ParameterError(f"attempts must be at least 1, not {attempts}")
+        super().__init__(native, deadline)
+        #: One more than it takes, since its last conflict ends it.
+        self.starts_left = attempts + 1
+        self.serializable = serializable
+        #: True once the body is known to give a coroutine. Nothing is due in a thread then.
+        self.is_async = inspect.iscoroutinefunction(body)
+        self.is_due = not self.is_async
         self._body = body
-        self._serializable = serializable
-        self._attempts_left = attempts
+        self._attempts = attempts
         self._losses = 0
         self._series = 0
+        self._tx: Transaction | None = None
+
+    def start_confirmation(self) -> Ticket[bool] | None:
+        return _native.start_confirmation(self.native, None)
+
+    def pause(self) -> float:
+        late = self._losses - _EAGER_LOSSES
+        return random.uniform(0, min(late * 0.0005, 0.005)) if late > 0 else 0.0
+
+    def call_body(self, tx: Transaction) -> Any:
+        """The body's result, or its coroutine."""
+        if self._attempts > 1:
+            self._series = tx._will_retry(self._series, self._losses)
+        result = self._body(tx)
+        if isinstance(result, GeneratorType):
+            plain(self._body, "the body")
+        return result if isinstance(result, CoroutineType) else finished(result, "the body")
 
     def _start_or_give_up(self) -> None:
         self.is_due = False
-        self._attempts_left -= 1
         try:
             self.ticket = self._run_body()
         except ConflictError as conflict:
             self.lose(conflict)
+        finally:
+            self._tx = None
 
     def _run_body(self) -> Ticket[Committed] | None:
-        tx = self._database.transaction(serializable=self._serializable)
+        tx = self._tx = self.native.begin(True, self.serializable, "local")
         try:
-            if self._attempts_left > 0 or self._series:
-                self._series = tx._will_retry(self._series, self._losses)
-            result = self._body(tx)
-            if isinstance(result, GeneratorType):
-                plain(self._body, "the body")
-            self.result = finished(result, "the body")
+            began = monotonic()
+            self.result = result = self.call_body(tx)
+            self.deadline.start += monotonic() - began
+            limit = self.deadline.limit()
         except BaseException as error:
             Transaction.__exit__(tx, type(error))
             raise
-        return _native.start_commit(tx, may_block=True) if tx.is_open else None
+        if isinstance(result, CoroutineType):  # a lambda or a decorator has hidden it
+            result.close()
+            self.is_async = True
+            Transaction.__exit__(tx, Exception)
+        return _native.start_commit(tx, True, False, limit) if tx.is_open else None
 
     def succeed(self, outcome: object) -> None:
         self.ticket = None
@@ -134,14 +187,14 @@ class Run(Job[T]):
     def lose(self, conflict: ConflictError) -> None:
         self.ticket = None
         self._losses += 1
-        if self._attempts_left == 0:
+        if self._losses >= self._attempts:
             raise conflict
         self.is_due = True
 
-    def block(self) -> T:
-        return self._database._run(
-            self._body, self._serializable, self._attempts_left, self._series, self._losses
-        )
+    def abandon(self) -> None:
+        super().abandon()
+        if (tx := self._tx) is not None:
+            Transaction._interrupt(tx)
 
 
 class Sql(Job[Result]):
@@ -150,13 +203,18 @@ class Sql(Job[Result]):
     def __init__(
         self,
         native: _native.Database,
+        deadline: Deadline,
         text: str,
         parameters: Parameters | None,
         freshness: str | int | None = None,
     ) -> None:
-        super().__init__()
+        super().__init__(native, deadline)
         self.text = text
         self.statement = _native.Statement(native, text, parameters, freshness)
+        self._freshness = freshness
+
+    def start_confirmation(self) -> Ticket[bool] | None:
+        return _native.start_confirmation(self.native, self._freshness)
 
     def start_on_loop(self) -> bool:
         return self._start(may_block=False)
@@ -172,7 +230,7 @@ class Sql(Job[Result]):
 
     def _start(self, may_block: bool) -> bool:
         self.is_due = False
-        started = self.statement.start(may_block)
+        started = self.statement.start(may_block, self.deadline.limit())
         if isinstance(started, Ticket):
             self.ticket = started
         else:
@@ -185,8 +243,8 @@ class Sql(Job[Result]):
         if outcome:
             self.result = Result(*outcome)
 
-    def block(self) -> Result:
-        return Result(*self.statement.finish())
+    def _block(self) -> None:
+        self.result = Result(*self.statement.finish())
 
     def abandon(self) -> None:
         super().abandon()
@@ -199,13 +257,13 @@ class Call(Job[Any]):
     def __init__(
         self,
         native: _native.Database,
+        deadline: Deadline,
         procedure: str,
         arguments: tuple[Any, ...],
         limit: float | None = None,
         run_limit: float | None = None,
     ) -> None:
-        super().__init__()
-        self._native = native
+        super().__init__(native, deadline)
         self._procedure = procedure
         self._arguments = _procedures.encode(arguments)
         self._limit = limit
@@ -214,7 +272,7 @@ class Call(Job[Any]):
     def start_on_loop(self) -> bool:
         self.starts_left = 0
         self.ticket = _native.start_call(
-            self._native, self._procedure, self._arguments, self._limit, self._run_limit
+            self.native, self._procedure, self._arguments, self._time_left(), self._run_limit
         )
         self.is_due = self.ticket is None
         return True
@@ -225,8 +283,14 @@ class Call(Job[Any]):
         if not self.is_due:
             self.result = _procedures.decode(outcome)
 
-    def block(self) -> Any:
-        answer = self._native.call(
-            self._procedure, self._arguments, limit=self._limit, run_limit=self._run_limit
+    def is_wanted(self) -> bool:
+        return super().is_wanted() or not self.deadline.is_passed()
+
+    def _block(self) -> None:
+        answer = self.native.call(
+            self._procedure, self._arguments, limit=self._time_left(), run_limit=self._run_limit
         )
-        return _procedures.decode(answer)
+        self.result = _procedures.decode(answer)
+
+    def _time_left(self) -> float | None:
+        return self.deadline.limit() if self._limit is None else self._limit

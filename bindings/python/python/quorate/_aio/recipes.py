@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 from collections import deque
 from collections.abc import Awaitable, Callable
-from typing import Any, Self, TypeVar
+from typing import Any, NoReturn, Self, TypeVar
 
 from .. import recipes
 from .._native import Transaction
@@ -20,6 +21,8 @@ T = TypeVar("T")
 async def _take(
     recipe: Awaited[recipes.Semaphore] | Awaited[recipes.LockingQueue],
     begin: Callable[[], Steps[T]],
+    timeout: float | None,
+    late: Callable[[], T],
 ) -> T:
     """A cancelled call gives back what it has taken, but not what the object held before."""
     blocking = recipe.blocking
@@ -27,6 +30,8 @@ async def _take(
     return await recipe._driver.finish(
         begin,
         lambda got: got not in (None, False) and blocking.fence != before and blocking.release(),
+        timeout,
+        late,
     )
 
 
@@ -65,8 +70,18 @@ class _Holder(Awaited[H]):
         return await self._driver.finish(lambda: self.blocking._wait_lost(timeout))
 
     async def __aexit__(self, kind: object = None, *_: object) -> None:
-        if await self._driver.step(self.blocking._end_block) and kind is None:
+        if await self._end_block(kind) and kind is None:
             warn_of_loss(self.blocking.path)
+
+    async def _end_block(self, kind: object) -> bool:
+        """A cancelled task does not wait for the release."""
+        if kind is not asyncio.CancelledError:
+            return await self._driver.step(self.blocking._end_block)
+        await self._driver.leave(self.blocking._end_block)
+        return False
+
+    def _time_out(self, timeout: float | None) -> NoReturn:
+        raise self.blocking._timed_out(timeout)
 
 
 class Lock(_Holder[recipes.Lock]):
@@ -81,6 +96,8 @@ class Lock(_Holder[recipes.Lock]):
         return await self._driver.finish(
             lambda: self.blocking._acquire(blocking, timeout, ephemeral),
             lambda is_held: is_held and self.blocking.release(),
+            timeout if blocking else None,
+            lambda: self._time_out(timeout),
         )
 
     async def __aenter__(self) -> Self:
@@ -96,7 +113,12 @@ class Semaphore(_Holder[recipes.Semaphore]):
     async def acquire(self, blocking: bool = True, timeout: float | None = None) -> bool:
         """As ``quorate.recipes.Semaphore.acquire``. A cancelled task withdraws its request."""
         self.blocking.cancelled = False
-        return await _take(self, lambda: self.blocking._acquire(blocking, timeout))
+        return await _take(
+            self,
+            lambda: self.blocking._acquire(blocking, timeout),
+            timeout if blocking else None,
+            lambda: self._time_out(timeout),
+        )
 
     async def __aenter__(self) -> Self:
         await self.acquire()
@@ -121,9 +143,10 @@ class Election(Awaited[recipes.Election]):
             return
         try:
             await func(*args, **kwargs)
-        finally:
-            was_lost = await self._driver.step(self.blocking.lock._end_block)
-        if was_lost:
+        except BaseException as error:
+            await self.lock._end_block(type(error))
+            raise
+        if await self.lock._end_block(None):
             warn_of_loss(self.blocking.lock.path)
 
     def cancel(self) -> None:
@@ -139,7 +162,7 @@ class Barrier(Awaited[recipes.Barrier]):
 
     async def wait(self, timeout: float | None = None) -> bool:
         """Waits until the barrier is removed. False after ``timeout`` seconds."""
-        return await self._driver.finish(lambda: self.blocking._wait(timeout))
+        return await self._driver.finish(lambda: self.blocking._wait(timeout), None, timeout, bool)
 
 
 class DoubleBarrier(Awaited[recipes.DoubleBarrier]):
@@ -153,15 +176,17 @@ class DoubleBarrier(Awaited[recipes.DoubleBarrier]):
     async def enter(self, timeout: float | None = None) -> bool:
         """Waits until all members have entered. False after ``timeout`` seconds."""
         return await self._driver.finish(
-            lambda: self.blocking._join(timeout), lambda _: self.blocking._withdraw()
+            lambda: self.blocking._join(timeout), lambda _: self.blocking._withdraw(), timeout, bool
         )
 
     async def leave(self, timeout: float | None = None) -> bool:
         """Waits until all members have left. False after ``timeout`` seconds."""
         try:
-            return await self._driver.finish(lambda: self.blocking._leave(timeout))
+            return await self._driver.finish(
+                lambda: self.blocking._leave(timeout), None, timeout, bool
+            )
         except asyncio.CancelledError:  # perhaps before the first step
-            await self._driver.step(self.blocking._withdraw)
+            await self._driver.leave(self.blocking._withdraw)
             raise
 
 
@@ -204,15 +229,14 @@ class Queue(Awaited[recipes.Queue]):
     async def get(self) -> bytes | None:
         """Removes the first entry and returns its value, or None if the queue is empty. If a
         cancelled call has already removed an entry, this object's next call returns it."""
-        if self._removed:
-            found: bytes | recipes.EntryInDoubtError | None = self._removed.popleft()
-        else:
-            found = await self._driver.finish(self._remove, self._keep)
+        found = await self._driver.finish(self._remove, self._keep)
         if isinstance(found, recipes.EntryInDoubtError):
             raise found
         return found
 
     async def _remove(self) -> bytes | recipes.EntryInDoubtError | None:
+        with contextlib.suppress(IndexError):
+            return self._removed.popleft()
         try:
             return self.blocking.get()
         except recipes.EntryInDoubtError as doubt:
@@ -241,4 +265,4 @@ class LockingQueue(Awaited[recipes.LockingQueue]):
     async def get(self, timeout: float | None = None) -> bytes | None:
         """Waits for a free entry, locks it and returns its value. None after ``timeout`` seconds.
         A cancelled task locks nothing."""
-        return await _take(self, lambda: self.blocking._get(timeout))
+        return await _take(self, lambda: self.blocking._get(timeout), timeout, lambda: None)

@@ -8,18 +8,20 @@ outcome must reach the transaction even if the loop does not run again.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import weakref
 from functools import partial
 from time import monotonic
-from types import TracebackType
-from typing import TypeVar
+from types import CoroutineType, TracebackType
+from typing import Any, TypeVar, cast
 
 from .. import _native
 from .._database import Database
 from .._errors import BusyError, CommitError, ConflictError, Error, ForkedError, ThreadError
-from .._loops import Loop, Threads, here
+from .._loops import Loop, Threads, Unawaited, here
 from .._native import Committed, Ticket, Transaction
-from .jobs import Job
+from .deadlines import Deadline, Outage
+from .jobs import Job, Run
 from .turns import Turns
 
 T = TypeVar("T")
@@ -27,7 +29,7 @@ T = TypeVar("T")
 #: How many threads of each pool one database has at most.
 _THREADS = 32
 
-#: How many jobs of one loop are under way. The time limit of further ones has not begun.
+#: How many jobs of one loop are under way. Further ones wait for them.
 _JOBS = 1000
 
 #: A task that never has to wait lets the others run after so many seconds, as threads do.
@@ -35,6 +37,9 @@ _TURN = 0.005
 
 #: The seconds between two looks of a task that waits for a connection, for a standstill.
 _LOOK = 2.0
+
+#: How many seconds ``close`` waits for abandoned work where there is no ``timeout``.
+_CLOSE_WAIT = 10.0
 
 _end_block = Transaction.__exit__
 
@@ -51,6 +56,8 @@ class Requests:
         #: A database alone runs its procedures one after the other anyway.
         self.procedures = Threads(1)
         self.turn_ends = 0.0
+        self.outage = Outage()
+        self._unawaited = Unawaited()
         self._loops = weakref.WeakKeyDictionary[Loop, tuple[asyncio.Semaphore, Turns]]()
 
     async def native(self) -> _native.Database:
@@ -60,14 +67,24 @@ class Requests:
             await here().call(self.waits, objects.own_link)
         return objects.link.native
 
+    def close(self) -> None:
+        """Blocks until the work of cancelled tasks is over, and closes the database."""
+        # A commit ends by itself after `timeout`, and then its thread must still hear of that.
+        end = monotonic() + (self.blocking._objects.link.native.timeout or _CLOSE_WAIT) + 1
+        for work in self._unawaited.ends():
+            work.wait(max(end - monotonic(), 0))
+        self.blocking.close()
+        for threads in (self.work, self.waits, self.procedures):
+            threads.retire()
+
     async def give_turn(self) -> None:
         """Lets the other tasks run, if it is time."""
         if (now := monotonic()) > self.turn_ends:
             self.turn_ends = now + _TURN
             await asyncio.sleep(0)
 
-    async def redeem_begin(self, ticket: Ticket[Transaction]) -> Transaction:
-        """Awaits the freshness of a transaction, and a connection for it."""
+    async def redeem_begin(self, ticket: Ticket[T]) -> T:
+        """Awaits fresh data, and perhaps a connection. Cancelling leaves nothing behind."""
         try:
             await self.give_turn()  # after an error the task may try again at once
             return await here().redeem(ticket, _LOOK)
@@ -82,11 +99,11 @@ class Requests:
             ticket = _native.start_commit(tx, False, everywhere, limit)
             if ticket is None:
                 commit = partial(Transaction.commit, tx, everywhere=everywhere, limit=limit)
-                return await loop.call(self.waits, commit)
+                return await self._unawaited.call(self.waits, commit)
             try:
                 committed = await loop.redeem(ticket)
             except asyncio.CancelledError:
-                await loop.leave(self.waits, ticket.wait)
+                await self._unawaited.leave(self.waits, ticket.wait)
                 raise
         except Error:
             await self.give_turn()  # the task may try again at once
@@ -94,8 +111,32 @@ class Requests:
         await self.give_turn()
         return committed
 
-    async def finish(self, job: Job[T], threads: Threads) -> T:
-        """``threads`` run the job's blocking form."""
+    async def run(self, job: Run[T]) -> T:
+        await self.finish(job, self.waits)
+        while job.is_async:
+            try:
+                return await self._await_body(job)
+            except ConflictError as conflict:
+                job.lose(conflict)
+            await asyncio.sleep(job.pause())
+        return job.result
+
+    async def _await_body(self, job: Run[T]) -> T:
+        """It takes no place in the room, since its body may await further jobs."""
+        job.deadline.check()
+        block = Block()
+        block.requests, block.deadline, block.tx = self, job.deadline, None
+        block.write, block.serializable, block.freshness = True, job.serializable, "local"
+        async with block as tx:
+            began = monotonic()
+            result = job.call_body(tx)
+            if isinstance(result, CoroutineType):
+                result = await result
+            job.deadline.start += monotonic() - began
+            return cast(T, result)
+
+    async def finish(self, job: Job[Any], threads: Threads) -> None:
+        """Gives the job its result. ``threads`` run its blocking form."""
         loop = here()
         if (shared := self._loops.get(loop)) is None:
             shared = self._loops[loop] = asyncio.Semaphore(_JOBS), Turns()
@@ -103,6 +144,10 @@ class Requests:
         place, is_blocking = None, False
         try:
             await self.give_turn()
+            # Before the room, so that the waits of all jobs run at the same time.
+            if (confirmation := job.start_confirmation()) is not None:
+                await self.redeem_begin(confirmation)
+                job.deadline.waited = monotonic() - job.deadline.start
             if turns.contests:
                 place = turns.enter(job)
             while job.is_due and not is_blocking:
@@ -116,25 +161,29 @@ class Requests:
                     else:
                         is_blocking = job.is_due
             if is_blocking:
-                job.result = await loop.call(threads, job.block)
+                await self._unawaited.call(threads, job.block)
             if place:
                 place.succeed(is_blocking)
-            return job.result
         except asyncio.CancelledError:
             job.abandon()
-            if not is_blocking:
-                await loop.leave(threads, job.outlive_task)
+            if not is_blocking and job.may_outlive_task():
+                await self._unawaited.leave(threads, job.outlive_task)
             raise
-        except CommitError:
-            if place:
+        except Error as error:
+            with contextlib.suppress(ForkedError):
+                self.outage.note(job.native, error)
+            if place and isinstance(error, CommitError):
                 place.open_line()  # or each statement in it would fail only after the one before
             raise
         finally:
             if place:
                 turns.leave(place)
 
-    async def _try(self, job: Job[T], loop: Loop) -> None:
+    async def _try(self, job: Job[Any], loop: Loop) -> None:
         job.starts_left -= 1
+        if pause := job.pause():
+            await asyncio.sleep(pause)
+        job.deadline.check()
         if not job.start_on_loop():
             await loop.call(self.work, job.start_in_thread)
         if job.ticket is not None:
@@ -148,12 +197,14 @@ class Block:
     """The context manager of ``aio.Database.transaction``. A read passes through it in about a
     microsecond, so it has no ``__init__``, and repeats the first checks of the calls it makes."""
 
-    __slots__ = ("requests", "write", "serializable", "freshness", "tx")
+    __slots__ = ("requests", "write", "serializable", "freshness", "deadline", "tx")
 
     requests: Requests
     write: bool
     serializable: bool
     freshness: str | int | None
+    #: Unless a job has given one, it is made once there has been a wait.
+    deadline: Deadline | None
     tx: Transaction | None
 
     async def __aenter__(self) -> Transaction:
@@ -169,7 +220,10 @@ class Block:
             native = await self.requests.native()
             begun = native.begin_or_start(self.write, self.serializable, self.freshness)
         if not isinstance(begun, Transaction):
-            begun = await self.requests.redeem_begin(begun)
+            self.deadline = self.deadline or Deadline(native, self.requests.outage)
+            tx, waited = await self.requests.redeem_begin(begun)
+            self.deadline.waited += waited
+            begun = tx
         self.tx = begun
         return begun
 
@@ -192,7 +246,9 @@ class Block:
                 await self.requests.give_turn()
         elif tx.is_open:
             try:
-                await self.requests.commit(tx)
+                await self.requests.commit(
+                    tx, False, self.deadline.limit() if self.deadline else None
+                )
             except asyncio.CancelledError as cancelled:
                 note = "the commit is still in progress. Check `tx.committed` later for the outcome"
                 cancelled.add_note(note)

@@ -21,6 +21,7 @@ from contextlib import suppress
 
 from .. import _native
 from .._errors import ConflictError, Error, InDoubtError, ProcedureError, UsageError
+from .._feeds import filter_of
 from . import runner, stored
 from .classes import RUN_LIMIT
 from .stored import BYTES_MAX, Swap
@@ -117,7 +118,9 @@ class Link:
 
     def watch(self, kinds: list[str], fields: list[str] | None = None) -> _native.Progress:
         """Hears of such changes in the records of all objects."""
-        return _native.Progress(self.native.subscribe("ZkShared", kinds=kinds, fields=fields))
+        return _native.Progress(
+            self.native.subscribe(filter_of("ZkShared", kinds=kinds, fields=fields))
+        )
 
     def allow_for(self, run_limit: float) -> None:
         """Makes time for such a method. All requests get it, since they wait behind the method."""

@@ -18,15 +18,17 @@ from datetime import date, datetime, time, timezone
 from decimal import Decimal
 from pathlib import Path
 from typing import Any
+from uuid import UUID
 
 from sqlalchemy import exc, types
 from sqlalchemy.dialects.sqlite import JSON
-from sqlalchemy.dialects.sqlite.base import SQLiteDialect
+from sqlalchemy.dialects.sqlite.base import SQLiteDialect, SQLiteTypeCompiler
 from sqlalchemy.engine import URL
 from sqlalchemy.util import asbool, warn
 
 from .. import dbapi as driver
 from .._database import Database
+from .._parameters import Roundable
 from . import _sources
 
 _Processor = Callable[[Any], Any]
@@ -104,20 +106,62 @@ class _Json(JSON):
 
 
 class _Numeric(types.Numeric[Any]):
-    """SQLAlchemy would make a float of every value. The driver gets those that this would round."""
+    """SQLAlchemy would make a float of every value. The driver gets a ``Decimal`` itself, since
+    only the driver knows whether its column is a double, text or a decimal."""
 
     def bind_processor(self, dialect: Any) -> _Processor:
         def stored(value: Any) -> Any:
             if value is None:
                 return None
             near = float(value)
-            if isinstance(value, Decimal) and self.scale is not None:
-                places = max(self.scale, 0)
-                is_kept = f"{Decimal(repr(near)):.{places}f}" == f"{value:.{places}f}"
-                return near if is_kept else value
-            return value if isinstance(value, int | Decimal) and near != value else near
+            if not isinstance(value, Decimal):
+                return value if isinstance(value, int) and near != value else near
+            if self.scale is None:
+                return value
+            places = max(self.scale, 0)
+            is_kept = f"{Decimal(repr(near)):.{places}f}" == f"{value:.{places}f}"
+            return Roundable(value) if is_kept else value
 
         return stored
+
+    def result_processor(self, dialect: Any, coltype: object) -> _Processor:
+        of_double = super().result_processor(dialect, coltype)
+        kind = Decimal if self.asdecimal else float
+
+        def given(value: Any) -> Any:
+            if isinstance(value, Decimal) or (isinstance(value, str) and self.asdecimal):
+                return kind(value)
+            return of_double(value) if of_double else value
+
+        return given
+
+
+class _Uuid(types.Uuid[Any]):
+    """SQLAlchemy writes 32 digits, which a ``uuid`` column takes too. That gives a ``UUID``."""
+
+    def result_processor(self, dialect: Any, coltype: object) -> _Processor:
+        read = super().result_processor(dialect, coltype)
+        assert read is not None
+        return lambda value: read(value.hex if isinstance(value, UUID) else value)
+
+
+class DecimalText(_Numeric):
+    """A reflected ``decimal`` column. A copy of its table gets the same type."""
+
+    __visit_name__ = "DECIMAL_TEXT"
+
+
+class UuidText(_Uuid):
+    """As ``DecimalText``."""
+
+    __visit_name__ = "UUID_TEXT"
+
+
+class _TypeCompiler(SQLiteTypeCompiler):
+    def visit_DECIMAL_TEXT(self, kind: Any, **_: Any) -> str:
+        return str(kind.__visit_name__)
+
+    visit_UUID_TEXT = visit_DECIMAL_TEXT
 
 
 class Dialect(SQLiteDialect):
@@ -129,6 +173,7 @@ class Dialect(SQLiteDialect):
     driver = "quorate"
     supports_statement_cache = True
     returns_native_bytes = True
+    type_compiler_cls = _TypeCompiler
     colspecs = {
         **SQLiteDialect.colspecs,
         types.DateTime: _DateTime,
@@ -136,9 +181,15 @@ class Dialect(SQLiteDialect):
         types.Time: _Time,
         types.JSON: _Json,
         types.Numeric: _Numeric,
+        types.Uuid: _Uuid,
         types.Float: types.Float,  # a Numeric in SQLAlchemy 2.0
     }
-    ischema_names = {**SQLiteDialect.ischema_names, "FLOAT4": types.FLOAT}
+    ischema_names = {
+        **SQLiteDialect.ischema_names,
+        "FLOAT4": types.FLOAT,
+        "DECIMAL_TEXT": DecimalText,
+        "UUID_TEXT": UuidText,
+    }
 
     def __init__(self, dbapi: Any = None, **options: Any) -> None:
         # With a driver the base would ask it for the version of an old SQLite's workarounds.

@@ -1,0 +1,164 @@
+"""pydantic's validation of an assignment to a row.
+
+A model's validators were written for new objects. On a stored row they may change what the
+assignment has not touched, such as a password that is hashed already. So they run on copies, and
+only what follows from the assignment is stored.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import copy
+import inspect
+import sys
+import warnings
+from collections.abc import Callable
+from types import CodeType, FrameType
+from typing import Any
+
+from . import _times
+from ._classes import cached, is_model, members
+
+_set = object.__setattr__
+
+#: The classes and fields that have had their warning.
+_warned: set[tuple[type, str]] = set()
+
+#: The model validators of all classes that have rows.
+_all_validators: set[CodeType] = set()
+
+
+def field_check(cls: Any, name: str) -> Callable[[Any], Any] | None:
+    """Validates a value of one field by itself. None if that needs the other fields."""
+    if not _are_fields_independent(cls):
+        return None
+    validate, new = cls.__pydantic_validator__.validate_assignment, object.__new__
+
+    def check(value: Any) -> Any:
+        shell = new(cls)
+        _set(shell, "__pydantic_fields_set__", set())
+        _set(shell, "__pydantic_extra__", {} if has_extra else None)
+        validate(shell, name, value)
+        return shell.__dict__[name]
+
+    has_extra = cls.model_config.get("extra") == "allow"
+    return check
+
+
+@cached
+def _are_fields_independent(cls: Any) -> bool:
+    if not is_model(cls):
+        return False
+    whole = root = cls.__pydantic_core_schema__
+    if root["type"] == "definitions":
+        root = root["schema"]
+    if root["type"] == "definition-ref":
+        root = next(it for it in whole["definitions"] if it["ref"] == root["schema_ref"])
+    is_plain = root["type"] == "model" and root["schema"]["type"] == "model-fields"
+    return is_plain and not _takes_info(whole, set())
+
+
+def _takes_info(schema: Any, seen: set[int]) -> bool:
+    """True if a validator gets ``info``, whose ``data`` has the other fields."""
+    if not isinstance(schema, dict | list | tuple) or id(schema) in seen:
+        return False
+    seen.add(id(schema))
+    if isinstance(schema, dict) and schema.get("type") == "with-info":
+        return True
+    parts = schema.values() if isinstance(schema, dict) else schema
+    return any(_takes_info(part, seen) for part in parts)
+
+
+def changes(cls: Any, fresh: Callable[[], Any], name: str, value: Any) -> dict[str, Any]:
+    """The new values after an assignment. ``fresh`` makes an object with the row's values."""
+    before, after = fresh(), fresh()
+    cls.__pydantic_validator__.validate_assignment(after, name, value)
+    others = [it for it in members(cls) if it != name and _differ(before, after, it)]
+    untouched = _assigned(fresh(), name, getattr(fresh(), name)) if others else None
+    doubtful = [it for it in others if untouched is None or _differ(before, untouched, it)]
+    again = _assigned(copy.deepcopy(after), name, value) if doubtful else None
+    for field in doubtful:
+        if again is None or not _differ(after, again, field):
+            # It settles, so it is derived, and was out of date.
+            follows = untouched is None or _differ(untouched, after, field)
+        else:
+            # It never settles. A salted hash of the assigned field must still follow that.
+            follows = _is_read(after, name) and not _is_read(after, field)
+        if not follows:
+            others.remove(field)
+            _warn_once(cls, field)
+    return {field: getattr(after, field) for field in (name, *others)}
+
+
+def _assigned(record: Any, name: str, value: Any) -> Any:
+    """The object after an assignment; None if that is refused."""
+    try:
+        record.__pydantic_validator__.validate_assignment(record, name, value)
+    except ValueError:
+        return None
+    return record
+
+
+def _is_read(record: Any, field: str) -> bool:
+    """True if the validators need the field, which shows when it is missing."""
+    record = copy.deepcopy(record)
+    try:
+        object.__delattr__(record, field)
+        record.__pydantic_validator__.validate_python(record)
+    except AttributeError:
+        return True
+    except Exception:  # they have stopped before it showed
+        return False
+    return False
+
+
+def _warn_once(cls: type, field: str) -> None:
+    if (cls, field) not in _warned:
+        _warned.add((cls, field))
+        warnings.warn(
+            f"a model validator changes {cls.__name__}.{field} even if no field has changed, so an "
+            "assignment to a row does not store that change. Move that step into a field "
+            "validator, or into the code that assigns",
+            RuntimeWarning,
+            stacklevel=_times._level_of_program(),
+        )
+
+
+def _differ(first: Any, second: Any, field: str) -> bool:
+    one, other = getattr(first, field), getattr(second, field)
+    return bool(one != other and (one == one or other == other))  # NaN equals nothing
+
+
+@cached
+def model_validators(cls: Any) -> frozenset[CodeType]:
+    decorators = getattr(cls, "__pydantic_decorators__", None)
+    found = (it.func for it in decorators.model_validators.values()) if decorators else ()
+    functions = (inspect.unwrap(getattr(it, "__func__", it)) for it in found)
+    codes = frozenset(it.__code__ for it in functions if hasattr(it, "__code__"))
+    _all_validators.update(codes)
+    return codes
+
+
+def rows_being_validated() -> list[Any]:
+    """The rows on which pydantic is running model validators, as it does on those that FastAPI
+    returns. pydantic tells a row nothing of that, so only the stack shows it."""
+    rows: list[Any] = []
+    frame: FrameType | None = sys._getframe(1)
+    while frame is not None:
+        if rows and frame.f_globals.get("__name__", "").startswith("pydantic"):
+            return rows
+        if frame.f_code in _all_validators:
+            names, more, _, values = inspect.getargvalues(frame)
+            given = [*map(values.get, names), *values.get(more or "", ())]
+            rows += [it for it in given if hasattr(type(it), "_quorate_row")]
+        frame = frame.f_back
+    return []  # the application has called the validator itself
+
+
+def private_values(cls: Any, fresh: Callable[[], Any]) -> Any:
+    """The private attributes of a model, as its validators set them."""
+    record = fresh()
+    if model_validators(cls):
+        with contextlib.suppress(ValueError):
+            cls.__pydantic_validator__.validate_python(record)
+    return record.__pydantic_private__
