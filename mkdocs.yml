@@ -80,6 +80,7 @@ nav:
   - Guides:
       - Python: guides/python.md
       - Typed tables in Python: guides/python-types.md
+      - FastAPI: guides/fastapi.md
       - Rust: guides/rust.md
       - C: guides/c.md
       - C++: guides/cpp.md

@@ -50,6 +50,14 @@ def test_the_programs_of_the_documentation_run(
     assert capsys.readouterr().out == "1\n"
 
 
+def test_the_guide_to_fastapi_quotes_its_sample() -> None:
+    sample = "".join(
+        it.read_text() for it in (PAGES.parent / "bindings/python/samples/shop").glob("*.py")
+    )
+    excerpts = programs_of("guides/fastapi.md")
+    assert len(excerpts) == 8 and [it for it in excerpts if it not in sample] == []
+
+
 @pytest.mark.parametrize("page", ["../README.md", "coordination/overview.md"])
 def test_the_first_program_of_a_page_runs_on_three_nodes(page: str) -> None:
     assert "pip install ./bindings/python" in (PAGES.parent / "README.md").read_text()
