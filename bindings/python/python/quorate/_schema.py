@@ -132,13 +132,15 @@ class _Types:
         own = cls.__name__
         if self._may_merge and own in self._texts:
             return own
+
+        def takes(name: str) -> bool:
+            text = _enum(cls, name) if issubclass(cls, Enum) else _declare(cls, name, self)
+            return self._texts.setdefault(name, text) == text
+
         inner = cls.__qualname__.rpartition("<locals>.")[2].replace(".", "_")
         numbered = (f"{own}_{number}" for number in itertools.count(2))
         in_module = f"{cls.__module__.rpartition('.')[2].strip('_')}_{inner}"
-        for name in itertools.chain([own, inner, in_module], numbered):
-            text = _enum(cls, name) if issubclass(cls, Enum) else _declare(cls, name, self)
-            if self._texts.setdefault(name, text) == text:
-                break
+        name = next(it for it in itertools.chain([own, inner, in_module], numbered) if takes(it))
         self.qualified += [name] * (name != own)
         return name
 

@@ -8,6 +8,7 @@ from uuid import UUID, uuid4
 
 import pytest
 import quorate
+from quorate import aio
 
 pytest.importorskip("fastapi")
 
@@ -72,6 +73,6 @@ def test_without_a_database_the_answer_is_503(
     async def run(*_: object) -> None:
         raise quorate.NoQuorumError("no quorum")
 
-    monkeypatch.setattr(quorate.aio.Database, "run", run)
+    monkeypatch.setattr(aio.Database, "run", run)
     answer = client.get(f"/orders/{uuid4()}")
     assert (answer.status_code, answer.json()) == (503, {"detail": "nothing was stored"})
