@@ -273,7 +273,14 @@ class Database:
     def subscribe(self, cls: type[T], /, **options: Unpack[FeedOptions]) -> Events[T | None]: ...
     @overload
     def subscribe(self, *classes: str | type, **options: Unpack[FeedOptions]) -> Events[Any]: ...
-    def subscribe(self, *classes: str | type, **options: Unpack[FeedOptions]) -> Events[Any]:
+    def subscribe(
+        self,
+        *classes: str | type,
+        kinds: str | Iterable[str] | None = None,
+        fields: str | Iterable[str] | None = None,
+        max_events: int | None = None,
+        max_bytes: int | None = None,
+    ) -> Events[Any]:
         """A blocking iterator over all future changes of these classes, or of all classes.
 
         ``kinds`` selects among "insert", "update" and "delete". ``fields`` omits the updates that
@@ -286,7 +293,11 @@ class Database:
         ...     next(changes).after
         Note(text='hello')
         """
-        return self._native.subscribe(filter_of(*classes, **options))
+        return self._native.subscribe(
+            filter_of(
+                *classes, kinds=kinds, fields=fields, max_events=max_events, max_bytes=max_bytes
+            )
+        )
 
     def apply_schema(
         self, schema: str | Dictionary | os.PathLike[str], *, dry_run: bool = False

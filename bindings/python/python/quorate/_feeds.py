@@ -27,8 +27,6 @@ class Filter(NamedTuple):
 
 
 def filter_of(*classes: str | type, **options: Unpack[FeedOptions]) -> Filter:
-    if unknown := options.keys() - FeedOptions.__optional_keys__:
-        raise TypeError(f"got an unexpected keyword argument {min(unknown)!r}")
     return Filter(
         [*map(_named, classes)],
         names(options.get("kinds")),

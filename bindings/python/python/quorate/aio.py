@@ -205,7 +205,12 @@ class Database:
         self, *classes: str | type, **options: Unpack[FeedOptions]
     ) -> AsyncGenerator[Change[Any], None]: ...
     def changes(
-        self, *classes: str | type, **options: Unpack[FeedOptions]
+        self,
+        *classes: str | type,
+        kinds: str | Iterable[str] | None = None,
+        fields: str | Iterable[str] | None = None,
+        max_events: int | None = None,
+        max_bytes: int | None = None,
     ) -> AsyncGenerator[Change[Any], None]:
         """Every change of these classes, or of all, from this call on. The arguments are those of
         ``quorate.Database.subscribe``.
@@ -215,7 +220,12 @@ class Database:
         may reread the data and continue with the same iterator. Cancelling a wait loses no change.
         In a worker whose owner is stalled, the first iteration may raise that error too.
         """
-        return Changes(self._requests, filter_of(*classes, **options))
+        return Changes(
+            self._requests,
+            filter_of(
+                *classes, kinds=kinds, fields=fields, max_events=max_events, max_bytes=max_bytes
+            ),
+        )
 
     async def apply_schema(
         self, schema: str | Dictionary | os.PathLike[str], *, dry_run: bool = False
