@@ -259,7 +259,7 @@ def _nested(tx: Transaction | None, place: str, cls: type, value: Any) -> Any:
 def _setter(cls: Any, name: str, kind: Kind) -> Callable[[Live, Any], None]:
     place, validator = f"{cls.__name__}.{name}", getattr(cls, "__pydantic_validator__", None)
     is_frozen = cls.model_config.get("frozen") if is_model(cls) else cls.__dataclass_params__.frozen
-
+    is_plain = kind.is_plain and kind.store is None
     check = validator and _validation.field_check(cls, name)
     has_model_validators = bool(_validation.model_validators(cls))
 
@@ -269,7 +269,8 @@ def _setter(cls: Any, name: str, kind: Kind) -> Callable[[Live, Any], None]:
             _refuse()
             return None
         if validator is None or check or tx is None:  # a feed's row refuses by itself
-            return setattr(record, name, stored(kind, check(value) if check else value, place))
+            value = check(value) if check else value
+            return setattr(record, name, value if is_plain else stored(kind, value, place))
         changes = _validation.changes(cls, partial(_fresh, row), name, value)
         for field, new in changes.items():
             changes[field] = stored(members(cls)[field].kind, new, f"{cls.__name__}.{field}")

@@ -32,16 +32,26 @@ def field_check(cls: Any, name: str) -> Callable[[Any], Any] | None:
     """Validates a value of one field by itself. None if that needs the other fields."""
     if not _are_fields_independent(cls):
         return None
-    validate, new = cls.__pydantic_validator__.validate_assignment, object.__new__
+    validate = cls.__pydantic_validator__.validate_assignment
+    # Objects without values, one for each thread that assigns at the same time.
+    shells: list[Any] = []
 
     def check(value: Any) -> Any:
-        shell = new(cls)
-        _set(shell, "__pydantic_fields_set__", set())
-        _set(shell, "__pydantic_extra__", {} if has_extra else None)
+        try:
+            shell = shells.pop()
+        except IndexError:
+            shell = object.__new__(cls)
+            _set(shell, "__pydantic_fields_set__", set())
+            _set(
+                shell,
+                "__pydantic_extra__",
+                {} if cls.model_config.get("extra") == "allow" else None,
+            )
         validate(shell, name, value)
-        return shell.__dict__[name]
+        value = shell.__dict__.pop(name)
+        shells.append(shell)
+        return value
 
-    has_extra = cls.model_config.get("extra") == "allow"
     return check
 
 
