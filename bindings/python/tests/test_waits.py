@@ -118,7 +118,8 @@ def test_a_task_that_is_cancelled_too_late_keeps_and_loses_nothing(site: Site) -
         faults.before(op, lambda: task.get_loop().call_soon_threadsafe(task.cancel))
         with pytest.raises(asyncio.CancelledError):
             await task
-        assert not any(it.stat.ephemeralOwner for it in blocking.subtree("/").znodes.values())
+        left = await session.subtree("/")  # which waits for the withdrawal
+        assert not any(it.stat.ephemeralOwner for it in left.znodes.values())
 
     async def main() -> None:
         await cancel_during("create", session.Lock("/l").acquire())
