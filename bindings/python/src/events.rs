@@ -86,7 +86,7 @@ impl Filter {
         let interest = interests.reduce(Interest::and);
         let interest = interest.unwrap_or_else(|| self.of(Interest::all_classes()));
         let interest = self.max_events.into_iter().fold(interest, Interest::max_events);
-        Ok(self.max_bytes.into_iter().fold(interest, Interest::max_bytes))
+        Ok(self.max_bytes.into_iter().fold(interest, Interest::max_bytes).ignoring_conversions())
     }
 
     /// An interest in a class, narrowed to these changes.

@@ -111,14 +111,16 @@ impl Feed {
         }
         let old = &self.dictionary;
         let dropping = next.dropping_the_rest_of(old);
-        let evolutions = ClassEvolution::all(old, &dropping).into_iter().flatten();
-        let replaced: Vec<_> = evolutions
-            .filter(ClassEvolution::replaces_values)
-            .map(|it| it.old_class().id)
-            .collect();
+        let (mut replaced, mut converted) = (Vec::new(), Vec::new());
+        for it in ClassEvolution::all(old, &dropping).into_iter().flatten() {
+            let class = it.old_class().id;
+            replaced.extend(it.replaces_values().then_some(class));
+            converted.extend((it.replaces_values() || !it.keeps_images()).then_some(class));
+        }
         let gap = Arc::new(Change::gap(next, index));
         for sink in self.sinks.iter_mut().filter(|it| it.lost.is_none() && !it.has_seen(&gap)) {
-            if sink.is_relay || sink.wanted.misses(old, next, &replaced) {
+            let changed = if sink.interest.ignores_conversions { &replaced } else { &converted };
+            if sink.is_relay || sink.wanted.misses(old, next, changed) {
                 sink.stage(&gap);
                 sink.end_transaction();
             }

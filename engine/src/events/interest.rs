@@ -32,6 +32,7 @@ pub struct Interest {
     max_events: Option<usize>,
     max_bytes: Option<usize>,
     is_snapshot_first: bool,
+    pub(super) ignores_conversions: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -62,7 +63,13 @@ impl Interest {
 
     fn new(class: Option<String>) -> Interest {
         let classes = vec![ClassInterest { class, ..ClassInterest::default() }];
-        Interest { classes, max_events: None, max_bytes: None, is_snapshot_first: false }
+        Interest {
+            classes,
+            max_events: None,
+            max_bytes: None,
+            is_snapshot_first: false,
+            ignores_conversions: false,
+        }
     }
 
     /// New records.
@@ -95,6 +102,15 @@ impl Interest {
         self.max_events = self.max_events.max(other.max_events);
         self.max_bytes = self.max_bytes.max(other.max_bytes);
         self.is_snapshot_first |= other.is_snapshot_first;
+        self.ignores_conversions &= other.ignores_conversions;
+        self
+    }
+
+    /// Spares the gap after a schema change that adds, drops or widens fields of its classes. A
+    /// subscriber that keeps copies of records needs that gap, since they are converted.
+    #[doc(hidden)]
+    pub fn ignoring_conversions(mut self) -> Interest {
+        self.ignores_conversions = true;
         self
     }
 

@@ -138,9 +138,11 @@ fn a_refused_schema_change_changes_nothing() {
 fn subscribers_continue_after_a_schema_change_that_moves_their_class() {
     let db = open(OLD);
     let interest = Interest::class("Item").and(Interest::class("Note").updates_of(&["text"]));
-    let mut heard = db.subscribe(interest).unwrap();
+    let mut heard = db.subscribe(interest.ignoring_conversions()).unwrap();
     let one = insert(&db, "Item", &item(1));
+    let mut copying = db.subscribe(Interest::class("Item")).unwrap();
     switch_schema(&db, NEW).unwrap();
+    assert!(copying.try_next().unwrap().is_err(), "its copies of records lack the new field");
     let two = insert(&db, "Item", &item(2));
     let [event, next] = [(); 2].map(|()| heard.try_next().unwrap().unwrap());
     assert_eq!((next.kind(), next.handle()), (EventKind::Inserted, two));
