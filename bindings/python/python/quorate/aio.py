@@ -359,7 +359,7 @@ class Database:
 
     async def close(self) -> None:
         """Closes the database; refused while transactions are open. It first waits for the commits
-        and calls of cancelled tasks, for ``timeout`` at most."""
+        and calls of cancelled tasks, for ``timeout`` and one second at most."""
         await asyncio.sleep(0)  # so that a task that was just cancelled hears of it
         await here().call(_patient, self._requests.close)
 
