@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 import random
 import select
+import signal
 import socket
 import subprocess
 import sys
@@ -130,6 +131,12 @@ class Child(subprocess.Popen[str]):
     def ask(self, line: str = "") -> str:
         self.tell(line)
         return self.hear()
+
+    def send_signal(self, sig: int) -> None:
+        """Waits for a SIGSTOP to take effect: under load, the threads run on for a while."""
+        super().send_signal(sig)
+        if sig == signal.SIGSTOP and self.returncode is None:
+            os.waitid(os.P_PID, self.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
 
     def __exit__(self, *exception: Any) -> None:
         self.kill()

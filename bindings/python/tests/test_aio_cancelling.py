@@ -34,7 +34,6 @@ def owner(share_dir: Path, tmp_path: Path) -> Iterator[Child]:
 async def frozen(owner: Child) -> AsyncIterator[None]:
     owner.send_signal(signal.SIGSTOP)
     try:
-        await asyncio.sleep(0.1)  # for the signal to reach all its threads
         yield
     finally:
         owner.send_signal(signal.SIGCONT)

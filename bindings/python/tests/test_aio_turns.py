@@ -108,8 +108,13 @@ def test_writes_of_one_row_that_run_on_the_loop_take_turns(node: aio.Database) -
 
 
 def test_the_consumers_of_other_queues_do_not_wait(node: aio.Database, held: list[Any]) -> None:
+    async def consume_until_in_line() -> None:
+        while len(held) < 2 * CONSUMERS:  # under load, a round can end with few conflicts
+            await node.sql("UPDATE Job SET state = 'new' WHERE queue = 0")
+            await consume_all(node)
+
     async def main() -> None:
-        crowd = asyncio.create_task(consume_all(node))
+        crowd = asyncio.create_task(consume_until_in_line())
         await until_in_line(held)
         works = [consume(node, lambda me: (CLAIM, [-me, me]), queue) for queue in (1, 2, 3)]
         others = [asyncio.create_task(work) for work in works]

@@ -66,11 +66,6 @@ time.sleep(60)
 """
 
 
-def freeze(child: Child) -> None:
-    child.send_signal(signal.SIGSTOP)
-    os.waitpid(child.pid, os.WUNTRACED)
-
-
 def run(program: str) -> Child:
     """Another process, which prints a line once it is ready."""
     child = Child.python("-c", PROGRAM + textwrap.dedent(program), stdin=None)
@@ -426,7 +421,7 @@ def test_guests_after_a_restore_find_its_records(db: exdb.Database, tmp_path: Pa
 def test_the_backup_of_a_guest_gets_its_name_last(tmp_path: Path) -> None:
     exdb.init_runtime(is_shm=True)
     with run(OWNER) as owner, exdb.connect(NAME) as con, ThreadPoolExecutor() as pool:
-        freeze(owner)
+        owner.send_signal(signal.SIGSTOP)
         backup = pool.submit(con.createBackup, tmp_path / "backup")
         until(lambda: list(tmp_path.iterdir()))
         assert not (tmp_path / "backup").exists()
@@ -583,7 +578,7 @@ def test_objects_and_sql_are_read_while_the_owner_is_frozen() -> None:
     with run(OWNER) as owner, exdb.connect(NAME) as con:
         con.cursor().execute("INSERT INTO Line (text) VALUES ('tea')")
         con.commit()
-        freeze(owner)
+        owner.send_signal(signal.SIGSTOP)
         assert con.cursor().execute("SELECT text FROM Line").fetchall() == [("tea",)]
         con.startTransaction(exdb.MCO_READ_ONLY)
         assert con.cursor("Line").first()

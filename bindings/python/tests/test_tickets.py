@@ -44,7 +44,6 @@ def owner(share_dir: Path) -> Iterator[Child]:
 @contextmanager
 def stalled(process: Child) -> Iterator[None]:
     process.send_signal(signal.SIGSTOP)
-    os.waitpid(process.pid, os.WUNTRACED)
     try:
         yield
     finally:

@@ -217,7 +217,11 @@ fn a_node_that_ends_gives_up_its_workers_locks_but_not_its_guests() {
 }
 
 fn locks_at_the_end(detaches: bool) {
-    let mut site = Site::start(Freshness::Local);
+    // An election would end the guest's lock too.
+    let mut site = Site::start_with(Freshness::Local, |mut params| {
+        (params.election_timeout_ms, params.departed_after_ms) = (20_000, 20_000);
+        params
+    });
     let guest = GuestOptions::default().with_addresses([""; 0]);
     let clients = [attach(&site.name), Database::visit(&site.address, guest).unwrap()];
     let _locks = [(&clients[0], "worker"), (&clients[1], "guest")].map(|(db, key)| {
