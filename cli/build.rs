@@ -4,15 +4,20 @@ use std::env;
 use std::path::Path;
 use std::process::Command;
 
-const SOURCE: &str = "src/sqlite/run/preload.c";
+const FOLDER: &str = "src/sqlite/run/preload";
+const SOURCES: [&str; 7] =
+    ["ask.c", "locking.c", "moving.c", "objects.c", "reading.c", "sqlite.c", "start.c"];
 
 fn main() {
-    println!("cargo::rerun-if-changed={SOURCE}");
+    println!("cargo::rerun-if-changed={FOLDER}");
     let library = Path::new(&env::var_os("OUT_DIR").expect("cargo sets it")).join("preload.so");
     let compiler = cc::Build::new().opt_level(2).debug(false).get_compiler();
     // It is a shared library even where the command is static.
     let flags = compiler.args().iter().filter(|flag| *flag != "-static");
     let mut command = Command::new(compiler.path());
-    command.args(flags).args(["-shared", "-fPIC", "-s", SOURCE, "-ldl", "-o"]).arg(library);
+    command.args(flags).args(["-shared", "-fPIC", "-fvisibility=hidden", "-s"]);
+    command.arg("-ftls-model=initial-exec"); // the other models may allocate
+    command.args(SOURCES.map(|name| Path::new(FOLDER).join(name)));
+    command.args(["-ldl", "-o"]).arg(library);
     assert!(command.status().is_ok_and(|status| status.success()), "{command:?} failed");
 }

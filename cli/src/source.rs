@@ -206,6 +206,13 @@ pub(crate) fn address(node: &Node) -> Option<String> {
     Some(chosen.clone())
 }
 
+/// As [`address`], but it asks anew and does not warn, for a command that waits for the nodes.
+pub(crate) fn answering(node: &Node) -> Option<String> {
+    let list = node.named()?;
+    let chosen = operator::choose(&list, &node.reach());
+    Some(chosen.unwrap_or_else(|_| operator::addresses(&list)[0]).to_owned())
+}
+
 pub(crate) fn open(source: &Source) -> Result<Opened, Failure> {
     source.expect_no_idle_key()?;
     let schema = source.schema.as_deref().map(schema).transpose()?;
@@ -260,7 +267,7 @@ pub(crate) fn of_guest(address: &str, is_read_only: bool) -> String {
 }
 
 /// Memory is taken as it is used. People type slowly, so a transaction has no time limit.
-fn params() -> DatabaseParams {
+pub(crate) fn params() -> DatabaseParams {
     DatabaseParams::default().with_segment_size_bytes(32 << 30).with_transaction_limit_ms(0)
 }
 

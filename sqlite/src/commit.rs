@@ -15,6 +15,7 @@ use quorate::{Access, CommitError, Freshness, Isolation, Outcome, Transaction, T
 
 use crate::classes::{self, Head, Page};
 use crate::file::File;
+use crate::library::warn;
 use crate::write_lock::Held;
 use crate::{Error, stamps};
 
@@ -178,6 +179,23 @@ pub(crate) fn sweep(file: &mut File) -> Result<(), Error> {
     Ok(())
 }
 
+/// Gives files other names, in this order. One that does not exist only stays so until the commit.
+pub(crate) fn rename(moves: &[(&File, String)]) -> Result<(), Error> {
+    let files: Vec<&File> = moves.iter().map(|(file, _)| *file).collect();
+    let renamed = transact(&files, |tx, file, found| {
+        let name = moves.iter().find(|it| std::ptr::eq(it.0, file)).map(|it| it.1.as_str());
+        match found.handle.zip(name) {
+            Some((handle, name)) => tx.update_fields(handle, &[("name", name.into())]),
+            None => Ok(()),
+        }
+    });
+    match renamed {
+        Ok(()) => files[0].own_commits.count(),
+        Err(_) => files.iter().flat_map(|file| &file.held).for_each(Held::void),
+    }
+    renamed
+}
+
 /// Runs `write` for each file, with its stored record, in one transaction of the engine.
 fn transact(
     files: &[&File],
@@ -204,9 +222,7 @@ fn transact(
             for (name, seen) in &read {
                 let stamp = files[0].view.indexes.head(tx, name)?.stamp;
                 if stamp != *seen {
-                    files[0]
-                        .warning
-                        .call_once(|| tracing::warn!(file = ?name, "{READ_FILE_OVERTAKEN}"));
+                    files[0].warning.call_once(|| warn(name, READ_FILE_OVERTAKEN));
                 }
             }
             files.iter().zip(found).try_for_each(|(file, found)| write(tx, file, found))

@@ -16,6 +16,18 @@ pub enum Error {
     /// The database has no file of this name.
     #[error("the database has no SQLite file {0:?}")]
     Missing(String),
+    /// A file would be replaced.
+    #[error("the database already has a SQLite file {0:?}")]
+    Exists(String),
+    /// A file cannot be deleted or renamed, since a connection has it open.
+    #[error("{user} has {name:?} open. Close it there, then retry")]
+    #[non_exhaustive]
+    Open {
+        /// The file's name.
+        name: String,
+        /// The process, for people.
+        user: String,
+    },
     /// Another connection is writing.
     #[error(
         "cannot write: another connection is writing to the file. Retry, or set a longer \

@@ -7,6 +7,7 @@ use std::time::Duration;
 use quorate::{CommitError, Connection, Database, FreshError, MemoryBudget};
 
 use crate::classes::{Head, PAGE_BYTES, Page, pieces};
+use crate::presence::InUse;
 use crate::reads::{OwnCommits, Reads};
 use crate::stamps::joint_commits;
 use crate::view::View;
@@ -49,6 +50,11 @@ pub(crate) struct File {
     /// Written, and not staged yet.
     pub(crate) dirty: BTreeMap<u64, Page>,
     pub(crate) held: Option<Held>,
+    /// The connection keeps the write lock between its transactions, for `locking_mode`.
+    is_exclusive: bool,
+    /// The write lock, while it is only kept.
+    kept: Option<Held>,
+    pub(crate) in_use: Option<InUse>,
     /// SQLite has written all pages of the transaction.
     pub(crate) is_synced: bool,
     /// The transaction has committed, perhaps together with another file's.
@@ -100,6 +106,9 @@ impl File {
             head: base,
             dirty: BTreeMap::new(),
             held: None,
+            is_exclusive: false,
+            kept: None,
+            in_use: None,
             is_synced: false,
             is_settled: false,
             failure: None,
@@ -230,6 +239,20 @@ impl File {
         self.take_write_lock(true, patience).map(drop)
     }
 
+    pub(crate) fn set_exclusive(&mut self, is_exclusive: bool) {
+        self.is_exclusive = is_exclusive;
+        self.kept.take_if(|_| !is_exclusive);
+    }
+
+    /// Takes the write lock of an exclusive connection, also again if it was revoked.
+    pub(crate) fn keep_write_lock(&mut self, patience: Patience<'_>) -> Result<(), Error> {
+        if self.is_exclusive {
+            self.take_write_lock(true, patience)?;
+            self.kept = self.held.take();
+        }
+        Ok(())
+    }
+
     /// Lets the transaction write. Does not wait for another transaction, whose commit would make
     /// this one outdated.
     pub(crate) fn reserve(&mut self, patience: Patience<'_>) -> Result<(), Error> {
@@ -254,6 +277,13 @@ impl File {
 
     /// Returns the newest record of the file.
     fn take_write_lock(&mut self, waits: bool, patience: Patience<'_>) -> Result<Head, Error> {
+        if let Some(kept) = self.kept.take() {
+            if let Some(newest) = commit::newest_for(self, &kept)? {
+                self.held = Some(kept);
+                return Ok(newest);
+            }
+            kept.void();
+        }
         // A program's own busy handler shows only by its retries, and must not lose its place.
         let mut waiter = Arc::new(self.write_lock.join(&self.database, waits || self.refusals > 1));
         loop {
@@ -307,7 +337,10 @@ impl File {
         if self.held.is_some() && matches!(self.failure, None | Some(Error::Full(_))) {
             let _ = commit::sweep(self); // the next writer does it otherwise
         }
-        (self.held, self.failure, self.is_synced, self.is_settled) = (None, None, false, false);
+        if let Some(held) = self.held.take().filter(|it| self.is_exclusive && it.is_reusable()) {
+            self.kept = Some(held);
+        }
+        (self.failure, self.is_synced, self.is_settled) = (None, false, false);
     }
 
     pub(crate) fn end(&mut self) {
@@ -408,7 +441,7 @@ impl File {
 }
 
 /// False for a header that an extension has encrypted, or guards by a checksum. It is left alone.
-fn is_plain(header: &[u8]) -> bool {
+pub(crate) fn is_plain(header: &[u8]) -> bool {
     header.len() >= COOKIE.end && header.starts_with(MAGIC) && header[RESERVED_BYTES] == 0
 }
 
@@ -422,6 +455,7 @@ fn shift_cookie(header: &mut [u8], shift: u32) {
 impl Drop for File {
     fn drop(&mut self) {
         self.held = None;
+        self.kept = None;
         self.write_lock.leave();
     }
 }

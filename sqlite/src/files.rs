@@ -10,6 +10,7 @@ use rusqlite::{Connection, OpenFlags};
 
 use crate::classes::{self, Head, Indexes};
 use crate::file::File;
+use crate::presence::Presence;
 use crate::reads::{OwnCommits, Reads, catch_up};
 use crate::together::{Connections, Siblings};
 use crate::write_lock::WriteLock;
@@ -35,6 +36,7 @@ struct Shared {
     /// Frees the pages that an earlier process left in a private database.
     first_sweep: Once,
     own_commits: Arc<OwnCommits>,
+    presence: Arc<Presence>,
 }
 
 struct State {
@@ -76,7 +78,8 @@ impl Files {
         };
         let (state, vfs) = (Mutex::new(Some(state)), OnceLock::new());
         let own_commits = Arc::new(OwnCommits::new());
-        let shared = Arc::new(Shared { depth, state, vfs, first_sweep: Once::new(), own_commits });
+        let (first_sweep, presence) = (Once::new(), Arc::new(Presence::new(database)));
+        let shared = Arc::new(Shared { depth, state, vfs, first_sweep, own_commits, presence });
         all.push((depth, Arc::downgrade(&shared)));
         Files(shared)
     }
@@ -150,9 +153,15 @@ impl Files {
 
     /// As [`Files::list`], without waiting for other nodes.
     pub(crate) fn list_local(&self) -> Result<Vec<FileInfo>, Error> {
+        let files = self.stored()?.into_iter().filter(|(name, _)| Files::check_name(name).is_ok());
+        Ok(files.map(|(name, bytes)| FileInfo { name, bytes }).collect())
+    }
+
+    /// The sizes of all files by their stored names, including the deleted ones.
+    pub(crate) fn stored(&self) -> Result<BTreeMap<String, u64>, Error> {
         let mut connection = self.database()?.connect_internal()?;
         let tx = connection.begin(Access::ReadOnly, Isolation::Snapshot)?;
-        let mut files = Vec::new();
+        let mut files = BTreeMap::new();
         if classes::are_in(tx.dictionary()) {
             Indexes::of(&tx)?;
             for found in tx.scan(classes::FILE)? {
@@ -160,11 +169,10 @@ impl Files {
                 if bytes > 0
                     && let Value::Text(name) = found.1.value("name")?
                 {
-                    files.push(FileInfo { name, bytes });
+                    files.insert(name, bytes);
                 }
             }
         }
-        files.sort_unstable_by(|a, b| a.name.cmp(&b.name));
         Ok(files)
     }
 
@@ -175,6 +183,11 @@ impl Files {
     ///
     /// [`Error::Missing`], [`Error::Busy`], and the errors of a commit.
     pub fn remove(&self, name: &str, timeout: Duration) -> Result<(), Error> {
+        Files::check_name(name)?;
+        self.remove_stored(name, timeout)
+    }
+
+    pub(crate) fn remove_stored(&self, name: &str, timeout: Duration) -> Result<(), Error> {
         self.write_locked(name, timeout, |file| {
             file.write_lock.state.lock().is_expected = false;
             file.truncate(0)?;
@@ -184,14 +197,33 @@ impl Files {
 
     /// Runs `write` as the file's writer, after freeing the pages that earlier writers left. Those
     /// pages may be all that there is of the file.
-    pub(crate) fn write_locked(
+    pub(crate) fn write_locked<R>(
         &self,
         name: &str,
         timeout: Duration,
-        write: impl FnOnce(&mut File) -> Result<(), Error>,
-    ) -> Result<(), Error> {
-        let ((slot, head), began) = (self.open_slot(name, false, Reads::LOCAL)?, Instant::now());
+        write: impl FnOnce(&mut File) -> Result<R, Error>,
+    ) -> Result<R, Error> {
+        let (slot, head) = self.open_slot(name, false, Reads::LOCAL)?;
         head.handle.ok_or_else(|| Error::Missing(name.to_owned()))?;
+        Files::write_slot(&slot, timeout, write)
+    }
+
+    /// As [`Files::write_locked`], for a file that need not exist.
+    pub(crate) fn write_locked_or_new<R>(
+        &self,
+        name: &str,
+        timeout: Duration,
+        write: impl FnOnce(&mut File) -> Result<R, Error>,
+    ) -> Result<R, Error> {
+        Files::write_slot(&self.open_slot(name, false, Reads::LOCAL)?.0, timeout, write)
+    }
+
+    fn write_slot<R>(
+        slot: &Slot,
+        timeout: Duration,
+        write: impl FnOnce(&mut File) -> Result<R, Error>,
+    ) -> Result<R, Error> {
+        let began = Instant::now();
         let mut slot = slot.lock();
         let file = slot.as_mut().ok_or(Error::Closed)?;
         file.await_write_lock(&mut |waiter| {
@@ -200,9 +232,7 @@ impl Files {
         })?;
         file.begin(&mut [])?;
         file.reserve(&mut |_| false)?;
-        write(file)?;
-        file.end();
-        Ok(())
+        write(file).inspect(|_| file.end())
     }
 
     /// Lets go of the database, so that it can end although connections are open. Their
@@ -211,6 +241,7 @@ impl Files {
     pub fn close(&self) {
         let state = self.expect_own().ok().and_then(|()| self.0.state.lock().take());
         let Some(State { write_locks, open, .. }) = state else { return };
+        self.0.presence.close();
         let write_locks: Vec<Arc<WriteLock>> =
             write_locks.values().filter_map(Weak::upgrade).collect();
         write_locks.iter().for_each(|write_lock| write_lock.close());
@@ -246,8 +277,10 @@ impl Files {
         may_create: bool,
         reads: Reads,
     ) -> Result<Arc<Slot>, Error> {
+        Files::check_name(name)?;
         let (slot, head) = self.open_slot(name, may_create, reads)?;
-        let is_expected = slot.lock().as_ref().is_some_and(|file| {
+        let is_expected = slot.lock().as_mut().is_some_and(|file| {
+            file.in_use = self.0.presence.enter(name);
             let mut state = file.write_lock.state.lock();
             state.is_expected |= may_create;
             state.is_expected
@@ -263,13 +296,12 @@ impl Files {
     }
 
     /// Opens a file whether it exists or not, and returns its record too.
-    fn open_slot(
+    pub(crate) fn open_slot(
         &self,
         name: &str,
         may_create: bool,
         reads: Reads,
     ) -> Result<(Arc<Slot>, Head), Error> {
-        Files::check_name(name)?;
         let database = self.database()?;
         // A connection that may create the file opens in any case, and its first read fails.
         reads.before_open(&database).or_else(|why| if may_create { Ok(()) } else { Err(why) })?;
@@ -304,7 +336,8 @@ impl Shared {
         let Some(state) = self.state.try_lock() else { return true };
         let write_locks =
             state.iter().flat_map(|state| state.write_locks.values()).filter_map(Weak::upgrade);
-        write_locks.filter(|write_lock| write_lock.release()).count() > 0
+        let releasing = write_locks.filter(|write_lock| write_lock.release()).count();
+        self.presence.leave() || releasing > 0
     }
 }
 
@@ -326,7 +359,10 @@ impl Drop for Shared {
     fn drop(&mut self) {
         // The database's threads, for which it would wait, are in the parent.
         if self.depth != forks::depth() {
-            let _ = std::mem::ManuallyDrop::new(self.state.get_mut().take());
+            let inherited = (self.state.get_mut().take(), Arc::clone(&self.presence));
+            let _ = std::mem::ManuallyDrop::new(inherited);
+        } else {
+            self.presence.close();
         }
     }
 }

@@ -8,18 +8,28 @@ use std::ffi::OsStr;
 use std::fs::{self, OpenOptions};
 use std::io::{self, Read as _, Write as _};
 use std::os::unix::ffi::OsStrExt as _;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
+use std::time::{Duration, UNIX_EPOCH};
 
 use quorate::forks;
 
 use crate::file::MAGIC;
 use crate::{Error, Files};
 
-/// The command's preloaded library knows the first line, and that the whole is below 512 bytes.
+/// The command's preloaded library knows its first line and its length.
 const PLACEHOLDER: &str = "Quorate replicates this SQLite database.\n\
     This file only marks its path, and a copy of it is no backup.\n\
     Open it under `quorate sqlite run`, or copy it with `quorate sqlite export`.\n";
+
+const _: () = assert!(PLACEHOLDER.len() == 180);
+
+/// The bytes of SQLite's header that name the version which last wrote the file.
+const LAST_WRITER: std::ops::Range<usize> = 96..100;
+
+/// Those bytes in a copy of a replicated database. Any SQLite that writes the copy replaces them.
+const COPY: &[u8] = b"QRTE";
 
 /// Stands for the slash in the name of a subfolder's file.
 const SLASH: &str = "%2F";
@@ -47,6 +57,8 @@ pub enum Content {
     Placeholder,
     /// A plain SQLite database.
     Plain,
+    /// A plain SQLite database that is an unchanged copy of a replicated one.
+    Copy,
     /// Any other file, a folder or a symbolic link.
     Other,
 }
@@ -86,16 +98,18 @@ impl Folder {
         Some(path)
     }
 
-    /// Why a plain database is not opened, with the command that imports it.
-    pub fn refusal(&self, path: &Path) -> String {
+    /// Why a plain database is not opened, with the command that imports it. `replaces` if a
+    /// replicated one has its name.
+    pub fn refusal(&self, path: &Path, replaces: bool) -> String {
         let name = match self.name_of(path) {
             Ok(name) => name,
             Err(error) => return error.to_string(),
         };
         format!(
             "{} is a plain SQLite database, which is not replicated. Move it out of the directory, \
-             or import it and start again:\n  quorate sqlite import {} {} {}",
+             or import it and start again:\n  quorate sqlite import {}{} {} {}",
             path.display(),
+            if replaces { "--replace " } else { "" },
             self.options,
             Folder::quoted(&path.to_string_lossy()),
             Folder::quoted(&name)
@@ -119,8 +133,33 @@ impl Folder {
     pub fn mark(path: &Path) -> io::Result<()> {
         if matches!(Content::at(path)?, Content::Nothing | Content::Empty) {
             create(path)?.write_all(PLACEHOLDER.as_bytes())?;
+            Folder::sign(path);
         }
         Ok(())
+    }
+
+    /// Tells a placeholder from its copies, by the inode's number in the nanoseconds of its time.
+    /// After a failure it counts as a copy, which is never removed.
+    pub fn sign(path: &Path) {
+        let sign = || {
+            let file = OpenOptions::new().write(true).open(path)?;
+            let found = file.metadata()?;
+            let time = Duration::new(found.mtime().unsigned_abs(), signature(&found));
+            file.set_modified(UNIX_EPOCH + time)
+        };
+        let _ = sign();
+    }
+
+    /// True for a placeholder after [`Folder::sign`].
+    pub fn is_signed(found: &fs::Metadata) -> bool {
+        found.mtime_nsec() == i64::from(signature(found))
+    }
+
+    /// Marks the header of a plain database as that of a [copy](Content::Copy).
+    pub fn mark_copy(header: &mut [u8]) {
+        if let Some(bytes) = header.get_mut(LAST_WRITER) {
+            bytes.copy_from_slice(COPY);
+        }
     }
 
     /// Takes the folder from the environment, if the process runs under the command.
@@ -130,15 +169,20 @@ impl Folder {
         Some(OF_PROCESS.get_or_init(|| Folder { path, options }))
     }
 
-    pub(crate) fn setting(name: &str) -> Option<String> {
+    pub(crate) fn is_adopted() -> bool {
+        OF_PROCESS.get().is_some()
+    }
+
+    /// One of the command's settings. The preloaded library keeps them if the program clears its
+    /// environment.
+    pub fn setting(name: &str) -> Option<String> {
         std::env::var(Folder::variable(name)).ok()
     }
 
     /// Under the command, the program knows nothing of Quorate and would show no reason.
     pub(crate) fn tell_user(line: &str) {
-        if OF_PROCESS.get().is_some() {
-            let lines: Vec<_> = line.split('\n').map(quorate::printable).collect();
-            let _ = io::stderr().write_all((lines.join("\n") + "\n").as_bytes());
+        if Folder::is_adopted() {
+            print(line);
         }
     }
 
@@ -153,7 +197,7 @@ impl Folder {
             Content::Nothing if path.parent().is_some_and(Path::is_dir) => Ok(false),
             Content::Nothing => Err(Error::Invalid("its directory does not exist".into())),
             Content::Empty | Content::Placeholder => Ok(true),
-            Content::Plain => Err(Error::Invalid(self.refusal(path))),
+            Content::Plain | Content::Copy => Err(Error::Invalid(self.refusal(path, false))),
             Content::Other => {
                 Err(Error::Invalid("the path exists, but is not a SQLite database".into()))
             }
@@ -175,16 +219,32 @@ impl Content {
             Err(error) => return Err(error),
         };
         // The size spares reading most files: SQLite's smallest page has 512 bytes.
-        let (content, start): (_, &[u8]) = match bytes {
-            0 => return Ok(Content::Empty),
-            _ if bytes == PLACEHOLDER.len() as u64 => (Content::Placeholder, PLACEHOLDER.as_ref()),
-            _ if bytes.is_multiple_of(512) => (Content::Plain, MAGIC),
-            _ => return Ok(Content::Other),
-        };
-        let mut found = Vec::new();
-        fs::File::open(path)?.take(start.len() as u64).read_to_end(&mut found)?;
-        Ok(if found == start { content } else { Content::Other })
+        if bytes == 0 {
+            return Ok(Content::Empty);
+        } else if bytes != PLACEHOLDER.len() as u64 && !bytes.is_multiple_of(512) {
+            return Ok(Content::Other);
+        }
+        let mut start = Vec::new();
+        fs::File::open(path)?.take(PLACEHOLDER.len() as u64).read_to_end(&mut start)?;
+        Ok(match bytes.is_multiple_of(512) {
+            false if start == PLACEHOLDER.as_bytes() => Content::Placeholder,
+            true if start.starts_with(MAGIC) && start.get(LAST_WRITER) == Some(COPY) => {
+                Content::Copy
+            }
+            true if start.starts_with(MAGIC) => Content::Plain,
+            _ => Content::Other,
+        })
     }
+}
+
+fn signature(found: &fs::Metadata) -> u32 {
+    (found.ino() % 999_999_999) as u32 + 1
+}
+
+/// Writes to standard error, without the bytes that would steer a terminal.
+pub(crate) fn print(text: &str) {
+    let lines: Vec<_> = text.split('\n').map(quorate::printable).collect();
+    let _ = io::stderr().write_all((lines.join("\n") + "\n").as_bytes());
 }
 
 /// Opens a file for writing, and makes an empty one if there is none.

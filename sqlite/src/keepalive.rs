@@ -25,12 +25,12 @@ use quorate::{
     Access, CommitError, Connection, Database, FreshError, Freshness, Interest, Isolation,
     LeaderLock, LockError, LockStatus, Subscription, forks,
 };
-use tracing::warn;
 
 use crate::Error;
 use crate::baton::{Baton, MIXED};
 use crate::classes::{self, FILE, Indexes, TICKET, Ticket};
 use crate::holder::Holder;
+use crate::library::warn;
 use crate::tickets::{ANSWER, Beats, Change};
 use crate::write_lock::{LINGER, State, WriteLock};
 
@@ -127,7 +127,7 @@ impl<'t> Keepalive<'t> {
             write_lock,
             database,
             connection: database.connect_internal()?,
-            waker: Waker::from(Arc::new(Unpark(thread::current()))),
+            waker: own_waker(),
             news: None,
             lock: LeaderLock::new(database, FILE, &write_lock.name),
             round: None,
@@ -380,10 +380,8 @@ impl<'t> Keepalive<'t> {
         state.trouble = None;
         match (done, change) {
             (Ok(true), Change::Evict(_)) => {
-                warn!(
-                    file = write_lock.name,
-                    "revoked the write lock of a SQLite file from an unresponsive writer"
-                );
+                let text = "revoked the write lock of a SQLite file from an unresponsive writer";
+                warn(&write_lock.name, text);
             }
             (Ok(_), Change::Evict(_)) => {}
             (Ok(_), _) => self.beats.count(),
@@ -476,6 +474,11 @@ fn panicked() -> Error {
 
 fn no_thread(error: std::io::Error) -> Error {
     Error::Other(format!("cannot start a thread: {error}"))
+}
+
+/// A waker that unparks the calling thread.
+pub(crate) fn own_waker() -> Waker {
+    Waker::from(Arc::new(Unpark(thread::current())))
 }
 
 struct Unpark(Thread);

@@ -42,8 +42,11 @@ mod keepalive;
 mod library;
 mod locks;
 mod methods;
+mod moves;
+mod presence;
 mod reads;
 mod remote;
+mod snapshot;
 mod stamps;
 mod tables;
 mod tickets;
@@ -62,6 +65,12 @@ pub use folder::{Content, Folder};
 #[doc(hidden)]
 pub use holder::Holder;
 pub use library::Library;
+#[doc(hidden)]
+pub use moves::{Deleted, rename};
+#[doc(hidden)]
+pub use remote::{is_node_away, is_owner_away};
 pub use rusqlite;
+#[doc(hidden)]
+pub use snapshot::Snapshot;
 #[doc(hidden)]
 pub use tables::file_with_table;

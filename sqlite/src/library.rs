@@ -2,11 +2,12 @@
 #![allow(unsafe_code)] // calls to a C library
 
 use std::ffi::{CStr, CString, c_char, c_int, c_void};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use rusqlite::ffi;
+use tracing::subscriber::NoSubscriber;
 
-use crate::{Error, Files, Folder, vfs};
+use crate::{Error, Files, Folder, folder, vfs};
 
 /// The oldest SQLite whose calls at a commit are those that `methods` expects.
 const OLDEST: c_int = 3_026_000;
@@ -27,6 +28,13 @@ const FUNCTIONS: [(&str, usize); 10] = [
     ("sqlite3_uri_boolean", 187),
     ("sqlite3_uri_parameter", 189),
 ];
+
+/// The function by which the command's preloaded library learns that this thread has committed.
+static ON_COMMIT: OnceLock<Option<extern "C" fn()>> = OnceLock::new();
+
+unsafe extern "C" {
+    fn dlsym(scope: *mut c_void, name: Text) -> Option<extern "C" fn()>;
+}
 
 type Text = *const c_char;
 type Sqlite = *mut ffi::sqlite3;
@@ -171,6 +179,9 @@ impl Library {
     ) -> Option<c_int> {
         let folder = message.is_null().then(Folder::adopt)??;
         quorate::forks::quiet_threads(|_| {});
+        // SAFETY: null stands for all libraries, and the function takes and gives nothing.
+        let on_commit = unsafe { dlsym(std::ptr::null_mut(), c"quorate_run_committed".as_ptr()) };
+        ON_COMMIT.get_or_init(|| on_commit);
         // SAFETY: the caller's promise.
         let library = unsafe { Library::from_routines(routines) };
         let registered = library.and_then(|it| vfs::register(it, FOLDER_VFS, None, Some(folder)));
@@ -210,6 +221,20 @@ impl Library {
         let line = c_string(&line);
         // SAFETY: the format takes one text.
         unsafe { (self.log)(code, c"%s".as_ptr(), line.as_ptr()) };
+    }
+}
+
+/// Warns in Quorate's log, and on standard error if nobody would see that.
+pub(crate) fn warn(file: &str, text: &str) {
+    tracing::warn!(file = ?file, "{text}");
+    if Folder::is_adopted() || tracing::dispatcher::get_default(|log| log.is::<NoSubscriber>()) {
+        folder::print(&format!("quorate: warning: {file:?}: {text}"));
+    }
+}
+
+pub(crate) fn announce_commit() {
+    if let Some(Some(on_commit)) = ON_COMMIT.get() {
+        on_commit();
     }
 }
 

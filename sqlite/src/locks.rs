@@ -10,7 +10,7 @@
 use std::cell::{Cell, RefCell};
 use std::ffi::c_int;
 use std::path::PathBuf;
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, Once, OnceLock, Weak};
 use std::time::Duration;
 
 use quorate::FreshError;
@@ -21,6 +21,7 @@ use crate::file::File;
 use crate::files::Slot;
 use crate::holder::Holder;
 use crate::journal_mode::Switch;
+use crate::library::{announce_commit, warn};
 use crate::write_lock::Waiter;
 use crate::{Error, Files, Folder, Library, together};
 
@@ -164,6 +165,9 @@ pub(crate) struct Main {
     pub(crate) gets_controls: bool,
     /// The path that gets a placeholder at the file's first commit.
     pub(crate) unmarked: Option<PathBuf>,
+    /// `locking_mode = EXCLUSIVE` is carried out: `quorate sqlite run` has `--strict`.
+    pub(crate) can_exclude: bool,
+    is_exclusive: bool,
     lock: c_int,
     is_cache_valid: bool,
     /// The journal mode that the program has set, if neither SQLite nor the file keeps it.
@@ -190,6 +194,8 @@ impl Main {
             busy_handler: Box::new(|| false),
             gets_controls: false,
             unmarked: None,
+            can_exclude: false,
+            is_exclusive: false,
             lock: ffi::SQLITE_LOCK_NONE,
             is_cache_valid: true,
             journal_word: None,
@@ -243,6 +249,7 @@ impl Main {
                 if is_writer {
                     file.await_write_lock(&mut patience)?;
                 } else {
+                    file.keep_write_lock(&mut patience)?;
                     self.link.note_doubt(file.confirm()?);
                 }
                 self.link.beside(|others| file.begin(others)).inspect_err(|_| file.end())
@@ -329,6 +336,7 @@ impl Main {
         if self.link.with(is_due)? {
             together::commit(Some(&self.link))?;
         }
+        announce_commit();
         self.mark();
         Ok(())
     }
@@ -341,18 +349,38 @@ impl Main {
         }
     }
 
+    fn set_exclusive(&mut self, is_wanted: bool) {
+        static WARNING: Once = Once::new();
+        if self.can_exclude {
+            self.is_exclusive = is_wanted;
+            // A file that is closed or inherited fails its next read.
+            let _ = self.link.with(|file| Ok(file.set_exclusive(is_wanted)));
+        } else if is_wanted {
+            let remedy = match Folder::is_adopted() {
+                true => "open it for writing, and pass --strict to `quorate sqlite run`",
+                false => "run the application under `quorate lock`",
+            };
+            let text = format!(
+                "locking_mode stays normal, so other connections can use the file. To exclude a \
+                 second instance, {remedy}"
+            );
+            WARNING.call_once(|| warn(&self.link.name, &text));
+        }
+    }
+
     /// The answer to a pragma, unless it is left to SQLite.
     pub(crate) fn pragma(&mut self, name: &[u8], value: Option<&[u8]>) -> Option<String> {
         let is = |word: &str, text: &[u8]| text.eq_ignore_ascii_case(word.as_bytes());
         if is("locking_mode", name) {
-            // A connection that never unlocks would never see another's commit.
-            value.filter(|value| is("exclusive", value))?;
-            tracing::warn!(
-                file = ?self.link.name,
-                "locking_mode stays normal, so other connections can use the file. To exclude a \
-                 second instance, run the application under `quorate lock`"
-            );
-            Some("normal".to_owned())
+            match value {
+                Some(word) if is("exclusive", word) => self.set_exclusive(true),
+                Some(word) if is("normal", word) => self.set_exclusive(false),
+                _ => {}
+            }
+            // SQLite itself stays in normal mode, or it would never see another's commit.
+            let word = if self.is_exclusive { "exclusive" } else { "normal" };
+            (self.is_exclusive || value.is_some_and(|it| is("exclusive", it)))
+                .then(|| word.to_owned())
         } else if is("quorate_error", name) {
             Some(self.link.reason())
         } else {

@@ -7,13 +7,19 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use quorate::forks::locks::Mutex;
-use quorate::{AttachOptions, Credentials, Database, GuestError, GuestOptions, TlsParams, forks};
+use quorate::{
+    AdminClientError, AttachError, AttachOptions, Credentials, Database, GuestError, GuestOptions,
+    TlsParams, forks,
+};
 
-use crate::{CLASSES, Error, Files, classes};
+use crate::{CLASSES, Error, Files, Folder, classes};
 
 /// How often a guest without a node is given up for a new visit. A cluster without disks that was
 /// restarted is another cluster, which the old guest never follows.
 const REVISIT: Duration = Duration::from_secs(30);
+
+/// The time between two attempts to reach a node that is away.
+const PAUSE: Duration = Duration::from_millis(50);
 
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) enum Place {
@@ -86,7 +92,13 @@ impl Place {
         place.ok_or_else(|| Error::Invalid(advice.into()))
     }
 
-    pub(crate) fn files(&self, name: &str, may_create: bool) -> Result<Files, Error> {
+    /// The first call waits until `deadline` for a node that is away.
+    pub(crate) fn files(
+        &self,
+        name: &str,
+        may_create: bool,
+        deadline: Instant,
+    ) -> Result<Files, Error> {
         let visit = {
             let (mut known, depth) = (KNOWN.lock(), forks::depth());
             let found = known.iter().position(|it| it.0 == depth && it.1 == *self);
@@ -98,7 +110,10 @@ impl Place {
         };
         let mut visit = visit.lock();
         let Some(files) = visit.files.clone() else {
-            return Ok(visit.files.insert(Files::of(&self.open(name, may_create)?)).clone());
+            return Ok(visit
+                .files
+                .insert(Files::of(&self.open(name, may_create, deadline)?))
+                .clone());
         };
         let status =
             files.database()?.guest_status().filter(|_| matches!(self, Place::Nodes { .. }));
@@ -108,7 +123,7 @@ impl Place {
         if is_lost && visit.retried.is_none_or(|at| at.elapsed() > REVISIT) {
             visit.retried = Some(Instant::now());
             if let Ok(database) = quorate::forks::locks::MutexGuard::unlocked(&mut visit, || {
-                self.open(name, may_create)
+                self.open(name, may_create, Instant::now())
             }) && database
                 .connect_internal()?
                 .fresh(quorate::Freshness::Linearizable, None)
@@ -120,14 +135,10 @@ impl Place {
         Ok(files)
     }
 
-    fn open(&self, name: &str, may_create: bool) -> Result<Database, Error> {
+    fn open(&self, name: &str, may_create: bool, deadline: Instant) -> Result<Database, Error> {
         let (addresses, secret, tls) = match self {
             Place::Nodes { addresses, secret, tls } => (addresses, secret, tls),
-            Place::Owner(owner) => {
-                // Each connection of SQLite needs up to three of the worker's.
-                let options = AttachOptions::default().with_max_connections(4096);
-                return Database::attach(owner, options).map_err(unavailable);
-            }
+            Place::Owner(owner) => return attach(owner, deadline),
         };
         let mut credentials = Credentials::default();
         if let Some(secret) = secret {
@@ -137,22 +148,92 @@ impl Place {
             credentials = credentials.with_tls(TlsParams::new(cert, key, ca));
         }
         let options = GuestOptions::default().with_credentials(credentials);
-        let mut reasons = Vec::new();
-        for address in answering_first(addresses, &options) {
-            let visit = |classes: &[&str]| {
-                Database::visit(address, options.clone().with_classes(classes.iter().copied()))
-            };
-            match visit(&CLASSES) {
-                Ok(database) => return Ok(database),
-                Err(GuestError::UnknownClass { .. }) if may_create => {
-                    classes::add_to(&visit(&[]).map_err(unavailable)?)?;
-                    return visit(&CLASSES).map_err(unavailable);
+        loop {
+            let (mut reasons, mut is_away) = (Vec::new(), false);
+            for address in answering_first(addresses, &options) {
+                let visit = |classes: &[&str]| {
+                    Database::visit(address, options.clone().with_classes(classes.iter().copied()))
+                };
+                match visit(&CLASSES) {
+                    Ok(database) => return Ok(database),
+                    Err(GuestError::UnknownClass { .. }) if may_create => {
+                        add_classes(&visit(&[]).map_err(unavailable)?, deadline)?;
+                        return visit(&CLASSES).map_err(unavailable);
+                    }
+                    Err(GuestError::UnknownClass { .. }) => {
+                        return Err(Error::Missing(name.into()));
+                    }
+                    Err(error) => {
+                        is_away |= is_node_away(&error);
+                        reasons.push(error.to_string());
+                    }
                 }
-                Err(GuestError::UnknownClass { .. }) => return Err(Error::Missing(name.into())),
-                Err(error) => reasons.push(error.to_string()),
+            }
+            if !(is_away && pause(deadline)) {
+                return Err(unavailable(reasons.join("; ")));
             }
         }
-        Err(unavailable(reasons.join("; ")))
+    }
+}
+
+fn attach(owner: &str, deadline: Instant) -> Result<Database, Error> {
+    loop {
+        // Each connection of SQLite needs up to three of the worker's.
+        match Database::attach(owner, AttachOptions::default().with_max_connections(4096)) {
+            Err(AttachError::NotFound { user, .. })
+                if Folder::setting("user").is_some_and(|first| first != user.to_string()) =>
+            {
+                return Err(Error::Unavailable(format!(
+                    "this process has changed to user {user}, and --attach reaches only a node of \
+                     the same user. Run the node and `quorate sqlite run` as user {user}, or pass \
+                     --node instead"
+                )));
+            }
+            Err(error) if is_owner_away(&error) && pause(deadline) => {}
+            attached => return attached.map_err(unavailable),
+        }
+    }
+}
+
+/// Waits until `deadline` for the quorum that the first file needs: the cluster may be starting.
+pub(crate) fn add_classes(database: &Database, deadline: Instant) -> Result<(), Error> {
+    loop {
+        match classes::add_to(database) {
+            Err(Error::Unavailable(_)) if pause(deadline) => {}
+            added => return added,
+        }
+    }
+}
+
+/// Waits before another attempt. Returns false if there is no time for one.
+fn pause(deadline: Instant) -> bool {
+    let has_time = Instant::now() < deadline;
+    if has_time {
+        std::thread::park_timeout(PAUSE);
+    }
+    has_time
+}
+
+/// True if the node may be starting or stopping.
+pub fn is_node_away(error: &GuestError) -> bool {
+    use AdminClientError::{Address, Params, Rejected, Stranger, Tls};
+    match error {
+        GuestError::Connect(
+            Address { .. } | Params(_) | Tls { .. } | Rejected { .. } | Stranger { .. },
+        ) => false,
+        GuestError::Connect(_) | GuestError::Unable { .. } | GuestError::TimedOut { .. } => true,
+        _ => false,
+    }
+}
+
+/// True if the owner may be starting or stopping.
+pub fn is_owner_away(error: &AttachError) -> bool {
+    use std::io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
+    match error {
+        AttachError::Io(error) => {
+            matches!(error.kind(), BrokenPipe | ConnectionReset | UnexpectedEof)
+        }
+        other => matches!(other, AttachError::NotFound { .. } | AttachError::TimedOut),
     }
 }
 

@@ -8,7 +8,7 @@ use std::ffi::{c_char, c_int};
 use std::os::unix::ffi::OsStringExt as _;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use quorate::forks::locks::Mutex;
 use rusqlite::ffi::{self, sqlite3_file, sqlite3_vfs};
@@ -18,7 +18,7 @@ use crate::library::{bytes, c_string};
 use crate::locks::{self, Main};
 use crate::methods::{Opened, guarded, install};
 use crate::reads::Reads;
-use crate::remote::Place;
+use crate::remote::{self, Place};
 use crate::{Error, Files, Folder, Library, together};
 
 type Source = Arc<dyn Fn() -> Result<Files, Error> + Send + Sync>;
@@ -228,16 +228,16 @@ fn open_main(
         let setting = |name: &str| parameter(name).or_else(|| Folder::setting(name));
         let is_fresh = is_set("fresh", 0);
         let reads = Reads::of(if is_fresh { parameter } else { &setting }, is_fresh)?;
-        return open_in_folder(vfs.library, folder, as_path(name), may_create, reads);
+        return open_in_folder(vfs.library, folder, as_path(name), flags, reads);
     }
     let name = std::str::from_utf8(name).map_err(|_| invalid("a file's name must be UTF-8"))?;
     Files::check_name(name)?;
     let reads = Reads::of(parameter, is_set("fresh", 0))?;
     let source = vfs.source.lock().clone();
     let files = match (Place::of(parameter)?, source) {
-        (Some(place), _) => place.files(name, may_create)?,
+        (Some(place), _) => place.files(name, may_create, Instant::now())?,
         (None, Some(source)) => source()?,
-        (None, None) => Place::implied(parameter)?.files(name, may_create)?,
+        (None, None) => Place::implied(parameter)?.files(name, may_create, Instant::now())?,
     };
     let slot = files.open(name, may_create, reads)?;
     Ok(Opened::Main(Main::new(vfs.library, name, files, slot)))
@@ -247,7 +247,7 @@ fn open_in_folder(
     library: Library,
     folder: &Folder,
     path: &Path,
-    may_create: bool,
+    flags: c_int,
     reads: Reads,
 ) -> Result<Opened, Error> {
     let name = folder.name_of(path)?;
@@ -256,9 +256,17 @@ fn open_in_folder(
         || Error::Invalid("the application has cleared Quorate's environment variables".into());
     let place = Place::of(&Folder::setting)?.ok_or_else(cleared)?;
     // An empty file on the disk is an empty database, also for a reader.
-    let files = place.files(&name, may_create || exists)?;
-    let slot = files.open(&name, may_create || exists, reads)?;
+    let may_create = flags & ffi::SQLITE_OPEN_CREATE != 0 || exists;
+    let seconds = Folder::setting("timeout").and_then(|it| it.parse::<u32>().ok());
+    let deadline = Instant::now() + Duration::from_secs(seconds.unwrap_or(0).into());
+    let files = place.files(&name, may_create, deadline)?;
+    if may_create {
+        remote::add_classes(&files.database()?, deadline)?;
+    }
+    let slot = files.open(&name, may_create, reads)?;
     let mut main = Main::new(library, &name, files, slot);
+    main.can_exclude =
+        Folder::setting("strict").is_some() && flags & ffi::SQLITE_OPEN_READONLY == 0;
     main.unmarked = Some(path.to_owned());
     main.mark();
     if !exists && main.unmarked.is_some() {

@@ -305,6 +305,11 @@ impl Held {
         self.write_lock.state.lock().is_void = true;
     }
 
+    /// True if another transaction may commit under its ticket.
+    pub(crate) fn is_reusable(&self) -> bool {
+        self.ticket.is_some() && !self.write_lock.state.lock().is_void
+    }
+
     /// Gives the write lock back without counting it against the process's slice.
     pub(crate) fn unused(self) {
         self.write_lock.state.lock().first_used = None;

@@ -121,3 +121,18 @@ def local_zone(zone: str) -> Iterator[None]:
 def pytest_configure() -> None:
     """A shell's background job ignores Ctrl-C, and its child processes would inherit that."""
     signal.signal(signal.SIGINT, signal.default_int_handler)
+
+
+@pytest.fixture
+def run_place(
+    tmp_path: Path, tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """For ``quorate sqlite run``. All tests share the cache, which has a copy of the module."""
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path_factory.getbasetemp()))
+
+
+@pytest.fixture
+def empty_owner(share_dir: Path) -> Iterator[quorate.Database]:
+    with quorate.open("d", "declare database d;", shared=True) as database:
+        yield database

@@ -7,61 +7,81 @@ import os
 import shlex
 import signal
 import sqlite3
+import subprocess
 import sys
-from collections.abc import Iterator
+import tempfile
+import time
 from contextlib import closing
 from pathlib import Path
-from subprocess import CompletedProcess
 from urllib.request import urlopen
 
 import pytest
 import quorate
-from kit import LIMIT, Child, free_port, run, until
+from kit import LIMIT, Child, free_addresses, free_port, run, until
 from quorate import sqlite
 from quorate.testing import LocalCluster
+from under_run import COMMAND, EMPTY, HEAD, TABLE, begun, output, plain, python, rows, shell, under
 
-EMPTY = "declare database d;"
-COMMAND = [sys.executable, "-m", "quorate"]
-TABLE = "CREATE TABLE t (n); INSERT INTO t VALUES (7)"
-HEAD = f"""import os, sqlite3, subprocess, sys
-def make(path): sqlite3.connect(path, uri=True).executescript({TABLE!r})
-def read(path): return sqlite3.connect(path, uri=True).execute("SELECT n FROM t").fetchone()[0]
+pytestmark = pytest.mark.usefixtures("run_place")
+
+SECRET = "a secret that only these tests know"
+#: A program that has lost the preloaded library, as a static one has.
+UNGUARDED = ["env", "-u", "LD_PRELOAD", sys.executable, "-c"]
+BY_NAME = f"""import ctypes
+lib, db = ctypes.CDLL("libsqlite3.so.0"), ctypes.c_void_p()
+def make(path):
+    assert lib.sqlite3_open(path, ctypes.byref(db)) == 0
+    assert lib.sqlite3_exec(db, {TABLE.encode()!r}, None, None, None) == 0
+    assert lib.sqlite3_close(db) == 0
 """
+WAYS = {
+    "deep binding": "import os, sys; sys.setdlopenflags(os.RTLD_NOW | os.RTLD_DEEPBIND)\n"
+    + HEAD
+    + "make('data/a.db')",
+    "by name": BY_NAME + "make(b'data/a.db')",
+    "configured first": BY_NAME + "assert lib.sqlite3_config(2) == 0; make(b'data/a.db')",
+    "after a shutdown": BY_NAME + "make(b'data/b.db'); lib.sqlite3_shutdown(); make(b'data/a.db')",
+    "no environment": HEAD + "os.environ.clear(); make('data/a.db')",
+    "without locks": HEAD + "make('file:data/a.db?vfs=unix-none')",
+}
 
 
-@pytest.fixture(autouse=True)
-def place(
-    tmp_path: Path, tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize("way", WAYS)
+def test_a_shared_sqlite_is_replicated(empty_owner: quorate.Database, way: str) -> None:
+    output(run(*under(sys.executable, "-c", WAYS[way])))
+    with closing(sqlite.connect(empty_owner, "a.db", read_only=True)) as app:
+        assert app.execute("SELECT n FROM t").fetchall() == [(7,)]
+
+
+def test_a_cleared_secret_stays_hidden_from_the_program(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("QUORATE_SECRET", SECRET)
+    program = """import ctypes
+os.environ.clear(), make("data/a.db")
+print(ctypes.CDLL(None).getenv(b"QUORATE_SECRET"))"""
+    with LocalCluster(1, EMPTY, secret=SECRET) as nodes:
+        assert output(python(program, flags=f"--node {nodes._addresses[0]}")) == "0\n"
+        assert list(sqlite.files(nodes[0])) == ["a.db"]
+
+
+@pytest.mark.skipif(os.getuid() != 0, reason="only root can become another user")
+def test_a_program_gives_up_the_rights_of_root(
+    empty_owner: quorate.Database, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.chdir(tmp_path)
-    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path_factory.getbasetemp()))
+    monkeypatch.setenv("QUORATE_SECRET", SECRET)
+    launcher = ["setpriv", "--reuid=1234", "--regid=1234", "--clear-groups"]
+    with tempfile.TemporaryDirectory() as folder, LocalCluster(1, EMPTY, secret=SECRET) as nodes:
+        os.chown(folder, 1234, 1234)
+        guest = f"--node {nodes._addresses[0]}"
+        dropped = f"os.setgid(1234), os.setuid(1234), make('{folder}/a.db')"
+        output(python(dropped, folder, guest))
+        copy = [*launcher, "cp", f"{folder}/a.db", f"{folder}/copy"]
+        output(run(*under(*copy, folder=folder, flags=guest)))
+        assert rows(f"{folder}/copy") == [7]
+        refused = python(dropped, folder)
+        assert refused.returncode == 1 and "has changed to user 1234" in refused.stderr
 
 
-@pytest.fixture
-def owner(share_dir: Path) -> Iterator[quorate.Database]:
-    with quorate.open("d", EMPTY, shared=True) as database:
-        yield database
-
-
-def under(*program: str, folder: str = "data") -> list[str]:
-    return [*COMMAND, "sqlite", "run", "--attach", "d", "--folder", folder, "--", *program]
-
-
-def python(code: str, folder: str = "data") -> CompletedProcess[str]:
-    return run(*under(sys.executable, "-c", HEAD + code, folder=folder))
-
-
-def output(ended: CompletedProcess[str]) -> str:
-    assert ended.returncode == 0, ended.stderr
-    return ended.stdout
-
-
-def plain(path: str, script: str) -> None:
-    with closing(sqlite3.connect(path)) as connection:
-        connection.executescript(script)
-
-
-def test_paths_count_by_where_they_lead(owner: quorate.Database) -> None:
+def test_paths_count_by_where_they_lead(empty_owner: quorate.Database) -> None:
     program = """
 os.makedirs("data/eu"), os.mkdir("database"), os.symlink("data/eu", "in")
 os.symlink("../database", "data/out")
@@ -79,7 +99,7 @@ subprocess.run([sys.executable, "-c", "import sqlite3; sqlite3.connect('g').exec
     assert "created the directory data" in ended.stderr
     assert "out are not replicated" in ended.stderr
     names = ["a.db", "b.db", "copy.db", "eu%2Fc d.db", "forked.db", "g"]
-    assert list(sqlite.files(owner)) == names
+    assert list(sqlite.files(empty_owner)) == names
     for path in "database/e.db", "f.db", "backup.db":
         plain(path, "SELECT n FROM t")
     with pytest.raises(sqlite3.DatabaseError, match="not a database"):
@@ -88,23 +108,7 @@ subprocess.run([sys.executable, "-c", "import sqlite3; sqlite3.connect('g').exec
     assert output(python(program, "other")) == "7 a.db b.db copy.db eu forked.db g\n"
 
 
-def test_a_database_is_not_moved_replaced_or_deleted(owner: quorate.Database) -> None:
-    program = """
-import contextlib, shutil
-make("data/a.db"), make("plain.db")
-with contextlib.suppress(PermissionError):
-    shutil.move("data/a.db", "moved.db")  # after a refused rename, it copies and deletes
-subprocess.run(["rm", "-r", "data"])
-print(*os.listdir("data"), read("data/a.db"))
-os.replace("plain.db", "data/a.db")
-"""
-    ended = python(program)
-    assert (ended.stdout, list(sqlite.files(owner))) == ("a.db 7\n", ["a.db"]), ended.stderr
-    assert ended.stderr.count("was not deleted") == 2
-    assert ended.stderr.count("was not renamed or replaced") == 2
-
-
-def test_a_plain_database_is_refused_until_it_is_imported(owner: quorate.Database) -> None:
+def test_a_plain_database_is_refused_until_it_is_imported(empty_owner: quorate.Database) -> None:
     Path("data/it's").mkdir(parents=True)
     plain("data/it's/a.db", f"PRAGMA journal_mode = WAL; {TABLE}")
     program = """print(read("data/it's/a.db"))"""
@@ -115,28 +119,95 @@ def test_a_plain_database_is_refused_until_it_is_imported(owner: quorate.Databas
     plain("data/it's/a.db.before-quorate", "SELECT n FROM t")
 
 
-def test_a_sqlite_that_is_not_reached_says_so(owner: quorate.Database) -> None:
-    odd = "try: make('data/\\x1b[2J')\nfinally: make('file:data/\\x1b[2J?vfs=unix')"
-    said = python(odd).stderr
-    assert "cannot replicate" in said and "uses its own VFS" in said and "\x1b" not in said
-    ended = python("make('file:data/a.db?vfs=unix')")
-    assert ended.returncode == 1 and "uses its own VFS" in ended.stderr
-    assert Path("data/a.db").read_bytes() == b""
-    unguarded = ["env", "-u", "LD_PRELOAD", sys.executable, "-c", HEAD + "make('data/b.db')"]
-    assert "b.db is a plain SQLite database" in run(*under(*unguarded)).stderr
+def test_a_plain_database_is_reported(empty_owner: quorate.Database) -> None:
+    said = python("make('data/\\x1b[2J')").stderr
+    assert "cannot replicate" in said and "\x1b" not in said
+    ended = run(*under(*UNGUARDED, HEAD + "make('data/b.db')"))
+    assert ended.returncode == 0 and "b.db is a plain SQLite database" in ended.stderr
 
 
-def test_the_program_has_the_process_and_sees_files_come_and_go(owner: quorate.Database) -> None:
+def test_strict_stops_all_processes_at_a_plain_database(empty_owner: quorate.Database) -> None:
+    stubborn = "import signal, time; signal.signal(15, signal.SIG_IGN); make('data/b.db')\n"
+    script = shlex.join([*UNGUARDED, f"{HEAD}{stubborn}time.sleep(600)"])
+    # It returns only when the orphan and the stubborn child have closed their output.
+    ended = shell(f"(sleep 600 &); {script}; echo went on", "--strict")
+    assert (ended.returncode, ended.stdout) == (-signal.SIGTERM, "")
+    assert "stopping the application" in ended.stderr and rows("data/b.db") == [7]
+    output(run(*COMMAND, *shlex.split(ended.stderr.split("\n  quorate ")[1].splitlines()[0])))
+    assert output(python("print(read('data/b.db'))", flags="--strict")) == "7\n"
+
+
+@pytest.mark.parametrize("is_guest", [False, True])
+def test_the_command_and_a_new_process_wait_for_the_node(share_dir: Path, is_guest: bool) -> None:
+    (address,) = free_addresses(1)
+    place = f"--node {address}" if is_guest else ""
+    serve = [*COMMAND, *f"serve --folder node --share d --listen {address}".split()]
+    with begun("print(); input(); make('data/a.db')", flags=place, stderr=subprocess.PIPE) as app:
+        assert app.stderr and "waiting up to 40 s" in app.stderr.readline()
+        with Child(*serve):
+            app.hear()
+        app.tell()
+        time.sleep(1)
+        assert app.poll() is None
+        with Child(*serve):
+            assert app.wait(LIMIT) == 0, app.stderr.read()
+    assert run(*under("true", flags=f"{place} --timeout 1")).returncode == 125
+
+
+EXCLUSIVE = """
+app = sqlite3.connect(f"{os.environ['QUORATE_SQLITE_FOLDER']}/a.db", 0.2, isolation_level=None)
+print(*app.execute("PRAGMA locking_mode = EXCLUSIVE").fetchone())
+app.executescript("CREATE TABLE IF NOT EXISTS t (n); INSERT INTO t VALUES (1)")
+"""
+OBEYS = "print('started')\nfor line in sys.stdin: print(app.execute(line).fetchall())"
+
+
+def test_exclusive_mode_warns_unless_it_is_strict(empty_owner: quorate.Database) -> None:
+    ended = python(EXCLUSIVE)
+    assert output(ended) == "normal\n" and "pass --strict" in ended.stderr
+
+
+def test_exclusive_mode_keeps_out_an_instance_on_another_node() -> None:
+    with LocalCluster(3, EMPTY) as nodes:
+        flags = [f"--strict --node {address}" for address in nodes._addresses]
+
+        def is_kept_out() -> bool:
+            ended = python(EXCLUSIVE, "other", flags[1])
+            assert ended.returncode == 0 or "database is locked" in ended.stderr, ended.stderr
+            return ended.returncode != 0
+
+        with begun(EXCLUSIVE + OBEYS, flags=flags[0]) as first:
+            assert (first.hear(), first.hear()) == ("exclusive", "started")
+            assert is_kept_out()
+            assert first.ask("INSERT INTO t VALUES (2)") == "[]"
+            assert first.ask("PRAGMA locking_mode") == "[('exclusive',)]"
+            assert is_kept_out()
+            assert first.ask("PRAGMA locking_mode = NORMAL") == "[('normal',)]"
+            assert not is_kept_out()
+            first.ask("PRAGMA locking_mode = EXCLUSIVE")
+            assert first.ask("SELECT count(*) FROM t") == "[(3,)]"
+            assert is_kept_out()
+        assert not is_kept_out(), "the holder was killed"
+
+
+def test_the_program_inherits_no_ignored_signal(empty_owner: quorate.Database) -> None:
+    mask = int(output(shell("grep SigIgn /proc/self/status")).split()[1], 16)
+    assert not mask & (1 << signal.SIGXFSZ - 1 | 1 << signal.SIGPIPE - 1)
+
+
+def test_the_program_has_the_process_and_sees_files_come_and_go(
+    empty_owner: quorate.Database,
+) -> None:
     assert run(*under("sh", "-c", "exit 42")).returncode == 42
     assert run(*under("./absent")).returncode == 127
     with Child(*under("sh", "-c", "echo $$; exec cat")) as child:
         assert child.hear() == str(child.pid)
-        with closing(sqlite.connect(owner, "new.db")) as app:
+        with closing(sqlite.connect(empty_owner, "new.db")) as app:
             app.executescript(TABLE)
-        with closing(sqlite.connect(owner, "..%2Fescaped.db")) as app:
+        with closing(sqlite.connect(empty_owner, "..%2Fescaped.db")) as app:
             app.executescript(TABLE)
         until(Path("data/new.db").exists)
-        sqlite.remove(owner, "new.db")
+        sqlite.remove(empty_owner, "new.db")
         until(lambda: not os.listdir("data"))
         assert not Path("escaped.db").exists()
         child.terminate()
@@ -145,8 +216,8 @@ def test_the_program_has_the_process_and_sees_files_come_and_go(owner: quorate.D
 
 @pytest.mark.skipif(sys.version_info >= (3, 14), reason="they are installed for one Python only")
 def test_datasette_shows_what_sqlite_utils_writes_at_another_node() -> None:
-    Path("secret").write_text(secret := "a secret that only these tests know")
-    with LocalCluster(2, EMPTY, secret=secret) as nodes:
+    Path("secret").write_text(SECRET)
+    with LocalCluster(2, EMPTY, secret=SECRET) as nodes:
 
         def at(node: int, module: str, line: str) -> list[str]:
             options = f"--secret-file secret --freshness current --folder {node}".split()

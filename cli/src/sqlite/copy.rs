@@ -4,12 +4,13 @@
 
 use std::fs::File;
 use std::io;
+use std::os::unix::fs::FileExt as _;
 use std::path::{self, Path};
 use std::time::{Duration, Instant};
 
 use quorate_sqlite::rusqlite::backup::{Backup, StepResult};
 use quorate_sqlite::rusqlite::{self, Connection, OpenFlags};
-use quorate_sqlite::{Error, Files};
+use quorate_sqlite::{Error, Files, Folder};
 
 use super::options::{Export, Import};
 use super::plain::{Plain, begin_reading, beside};
@@ -19,6 +20,9 @@ use crate::transfer::progress;
 use crate::{interrupt, output, whole_file};
 
 const PAGES_PER_STEP: i32 = 256;
+
+/// The start and the end of an unfinished export's name.
+const DRAFT: [&str; 2] = [".quorate-", ".partial"];
 
 /// The wait for another writer, between two looks for Ctrl-C.
 const WAIT: Duration = Duration::from_secs(5);
@@ -84,16 +88,19 @@ pub(super) fn export(options: &Export) -> Result<(), Failure> {
     interrupt::catch(false);
     // SQLite needs a path, which the draft of a `WholeFile` does not tell.
     let folder = path::absolute(path).map_err(failed)?.with_file_name("");
-    let draft =
-        tempfile::Builder::new().prefix(".quorate-").suffix(".partial").tempfile_in(&folder);
+    let draft = tempfile::Builder::new().prefix(DRAFT[0]).suffix(DRAFT[1]).tempfile_in(&folder);
     let draft = draft.map_err(|error| whole_file::no_draft(path, &error))?;
     let fill = || {
-        let mut to = Connection::open(draft.path()).map_err(failure)?;
+        // `quorate sqlite run` would refuse a lock in its folder, and the draft needs none.
+        let to =
+            Connection::open_with_flags_and_vfs(draft.path(), OpenFlags::default(), "unix-none");
+        let mut to = to.map_err(failure)?;
         to.execute_batch("PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF").map_err(failure)?;
         let backup = Backup::new(&from, &mut to).map_err(failure)?;
         copy(&backup, options.quiet, || interrupt::check().map_err(Failure::new))
     };
     fill().map_err(|failure| whole_file::failed(path, &failure.message))?;
+    mark_if_watched(draft.as_file(), &folder).map_err(failed)?;
     draft.as_file().sync_all().map_err(failed)?;
     expect_free(path, *force)?;
     let kept = if *force { draft.persist(path) } else { draft.persist_noclobber(path) };
@@ -105,6 +112,23 @@ pub(super) fn export(options: &Export) -> Result<(), Failure> {
         ))
     })?;
     output::line(&format!("exported the SQLite file {name} to {} ({bytes} bytes)", path.display()));
+    Ok(())
+}
+
+pub(super) fn is_draft(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    name.starts_with(DRAFT[0]) && name.ends_with(DRAFT[1])
+}
+
+/// In the folder of `quorate sqlite run`, an export is a copy, and no database of the program's.
+fn mark_if_watched(draft: &File, folder: &Path) -> io::Result<()> {
+    let watched = Folder::setting("folder");
+    if watched.is_some_and(|it| folder.canonicalize().is_ok_and(|own| own.starts_with(it))) {
+        let mut header = [0; 100];
+        draft.read_exact_at(&mut header, 0)?;
+        Folder::mark_copy(&mut header);
+        draft.write_all_at(&header, 0)?;
+    }
     Ok(())
 }
 

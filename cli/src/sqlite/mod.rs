@@ -2,6 +2,7 @@
 
 mod check;
 mod copy;
+mod deleted;
 pub(crate) mod options;
 mod plain;
 mod run;
@@ -26,6 +27,7 @@ pub(crate) fn run(action: &Action, program: &[OsString]) -> u8 {
         | Action::Export(Export { source, .. })
         | Action::List { source, .. }
         | Action::Remove { source, .. }
+        | Action::Restore { source, .. }
             if !source::is_named(source) =>
         {
             source::unnamed("--db PATH, --attach NAME or --node ADDR")
@@ -36,6 +38,9 @@ pub(crate) fn run(action: &Action, program: &[OsString]) -> u8 {
         Action::Export(options) => interrupt::deferring_sigterm(|| status(copy::export(options))),
         Action::List { json, source } => status(list(source, *json)),
         Action::Remove { name, source } => status(remove(source, name)),
+        Action::Restore { name, replace, source } => {
+            status(deleted::restore(source, name, *replace))
+        }
     }
 }
 
@@ -57,7 +62,7 @@ fn list(source: &Source, is_json: bool) -> Result<(), Failure> {
     for (name, holder) in holders.iter().filter(|_| !is_json) {
         output::note(&format!("the write lock of {name:?} is held by {holder}"));
     }
-    Ok(())
+    if is_json { Ok(()) } else { deleted::list(&Files::of(&opened.database)) }
 }
 
 fn file_as_json(file: &FileInfo, holder: Option<&Holder>) -> serde_json::Value {
@@ -76,13 +81,20 @@ fn held_by(files: &Files, name: &str) -> String {
     holder.map(|holder| format!(". The write lock is held by {holder}")).unwrap_or_default()
 }
 
-fn remove(source: &Source, name: &str) -> Result<(), Failure> {
+fn open_to_change(source: &Source) -> Result<Opened, Failure> {
     // A slip in the name of the folder must not leave a new one behind.
     let is_new =
         source.db.as_ref().is_some_and(|path| !path.join("log").exists() && !path.is_file());
     let opened = open(&Source { read_only: source.read_only || is_new, ..source.clone() }, None)?;
-    opened.expect_writable()?;
+    opened.expect_writable().map(|()| opened)
+}
+
+fn remove(source: &Source, name: &str) -> Result<(), Failure> {
+    let opened = open_to_change(source)?;
     let files = Files::of(&opened.database);
+    if name.contains(':') {
+        return deleted::free(&files, name, source.node.timeout());
+    }
     files.remove(name, source.node.timeout()).map_err(|error| match error {
         Error::Busy => Failure {
             is_passing: true,
@@ -148,7 +160,7 @@ pub(crate) fn reason(code: c_int) -> Option<Failure> {
 
 impl From<Error> for Failure {
     fn from(error: Error) -> Failure {
-        use Error::{Busy, Evicted, InDoubt, Missing, Outdated, Unavailable};
+        use Error::{Busy, Evicted, InDoubt, Missing, Open, Outdated, Unavailable};
         let hint = if matches!(error, Missing(_)) {
             ". Run `quorate sqlite list` to list the files"
         } else {
@@ -156,7 +168,7 @@ impl From<Error> for Failure {
         };
         Failure {
             is_in_doubt: error == InDoubt,
-            is_passing: matches!(error, Busy | Outdated | Evicted | Unavailable(_)),
+            is_passing: matches!(error, Busy | Open { .. } | Outdated | Evicted | Unavailable(_)),
             ..Failure::new(format!("{error}{hint}"))
         }
     }

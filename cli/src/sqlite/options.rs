@@ -29,8 +29,20 @@ pub(crate) enum Action {
     },
     /// Delete a SQLite file from the database
     Remove {
-        /// The file's name in the database
+        /// The file's name in the database, or NAME:TIME for a deleted one that `list` shows
         name: String,
+
+        #[command(flatten)]
+        source: Source,
+    },
+    /// Bring back a SQLite file that a program deleted under `run --allow-delete`
+    Restore {
+        /// The name that it had, or NAME:TIME to choose among several that `list` shows
+        name: String,
+
+        /// Delete a newer file of that name, which can be restored in turn
+        #[arg(long)]
+        replace: bool,
 
         #[command(flatten)]
         source: Source,
@@ -55,6 +67,16 @@ pub(crate) struct Run {
     /// Fail a read if the data may be older than this
     #[arg(long, value_name = "SECONDS", value_parser = seconds)]
     pub(super) max_age: Option<f64>,
+
+    /// Stop the program if a plain database appears, and let locking_mode = EXCLUSIVE keep a second
+    /// instance out
+    #[arg(long)]
+    pub(super) strict: bool,
+
+    /// Let the program delete and rename its databases, on all nodes. `quorate sqlite restore`
+    /// undoes a deletion
+    #[arg(long)]
+    pub(super) allow_delete: bool,
 
     /// The program and its arguments
     #[arg(value_name = "PROGRAM", last = true, required = true)]
@@ -127,8 +149,8 @@ pub(crate) struct Export {
 
 const RUN_HELP: &str = "\
 Examples:
-  quorate sqlite run --attach shop --folder data -- datasette data/app.db
-  quorate sqlite run --node 127.0.0.1:7000 --folder data -- node server.js
+  quorate sqlite run --strict --attach shop --folder data -- datasette data/app.db
+  quorate sqlite run --strict --node 127.0.0.1:7000 --folder data -- node server.js
 
 The program replaces this process, so it receives signals directly and sets the exit status. If \
 the program does not start, the exit status is:
@@ -139,7 +161,7 @@ the program does not start, the exit status is:
 
 pub(crate) const HELP: &str = "\
 Examples:
-  quorate sqlite run --attach shop --folder data -- datasette data/app.db
+  quorate sqlite run --strict --attach shop --folder data -- datasette data/app.db
   quorate sqlite import --node 127.0.0.1:7000 app.sqlite
   quorate shell --node 127.0.0.1:7000 --file app
   quorate sqlite export --node 127.0.0.1:7000 app copy.sqlite

@@ -1,26 +1,37 @@
-//! The process that stays beside the program.
+//! The process that stays beside the program. It has three threads, so that none waits for another:
 //!
-//! It shows the databases that other machines create or remove, and reports plain databases that a
-//! SQLite beyond all guards has written.
+//! - The guard looks for plain databases that a SQLite beyond the preloaded library has written.
+//! - One shows the databases that other machines create or remove.
+//! - The `service` does the program's file operations.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::ffi::OsString;
+use std::os::fd::{AsFd as _, OwnedFd};
+use std::os::unix::net::UnixListener;
 use std::os::unix::process::CommandExt as _;
 use std::process::{self, Command, Stdio};
+use std::sync::mpsc::{self, Receiver, SyncSender};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
-use std::{fs, thread};
+use std::{io, thread};
 
 use quorate_sqlite::Folder;
 
 use super::super::options::Target;
-use super::placeholders::{Catalog, Survey};
-use super::{folder_of, pass_credentials, place_of};
+use super::catalog::Catalog;
+use super::copying::{self, Copies, Sized};
+use super::moving::Moves;
+use super::placeholders::Survey;
+use super::service::Service;
+use super::{folder_of, place_of, processes};
 use crate::failure::Failure;
 use crate::output;
 
-/// The shortest pause between two looks at the folder.
+/// The shortest pause between two looks at the folder, and between two updates of it.
 const PAUSE: Duration = Duration::from_secs(1);
+
+/// The pause between two looks with `--strict`.
+const STRICT_PAUSE: Duration = Duration::from_millis(100);
 
 /// A large folder is looked at so seldom that this takes one part in so many of the time.
 const SURVEY_SHARE: u32 = 50;
@@ -32,66 +43,112 @@ const TICK: Duration = Duration::from_millis(50);
 const SAID_MAX: usize = 1000;
 
 struct Companion {
-    target: Target,
     folder: Folder,
+    catalog: Catalog,
+    is_strict: bool,
+    /// As of the last update.
+    names: Mutex<BTreeSet<String>>,
+    /// See [`Moves::turn`].
+    turn: Mutex<()>,
+    sized: Mutex<VecDeque<Sized>>,
     said: Mutex<BTreeSet<String>>,
 }
 
-/// Starts the companion of this process.
-pub(super) fn start(target: &Target, folder: &Folder, again: &[OsString]) -> Result<(), Failure> {
-    // The shell ends at once, so the program has no child that it does not know.
+/// The command that starts the companion of this process. It needs the program's settings.
+pub(super) fn command(
+    target: &Target,
+    folder: &Folder,
+    listener: UnixListener,
+    again: &[OsString],
+) -> Command {
+    // The shell ends at once, so the program has no child that it does not know. It would give its
+    // own child no standard input.
     let mut shell = Command::new("/bin/sh");
-    shell.args(["-c", r#""$@" &"#, "sh"]).args(again);
+    shell.args(["-c", r#"exec 3<&0; "$@" <&3 3<&- &"#, "sh"]).args(again);
     shell.args(["sqlite", "companion", &process::id().to_string()]).args(place_of(target));
     shell.args(["--timeout", &target.node.timeout().as_secs().to_string()]);
     shell.arg("--folder").arg(&folder.path).process_group(0);
-    pass_credentials(target, &mut shell);
-    let ended = shell.stdin(Stdio::null()).stdout(Stdio::null()).status();
-    ended
-        .map(drop)
-        .map_err(|error| Failure::new(format!("cannot start the companion process: {error}")))
+    shell.stdin(OwnedFd::from(listener)).stdout(Stdio::null());
+    shell
 }
 
 /// Runs until the process has ended.
 pub(in crate::sqlite) fn accompany(target: &Target, process: u32) -> Result<(), Failure> {
-    let (target, folder) = (target.clone(), folder_of(target)?);
-    let companion = Arc::new(Companion { target, folder, said: Mutex::default() });
-    let working = Arc::clone(&companion);
-    // In another thread, so that a cluster that does not answer cannot delay the end.
-    thread::Builder::new().name("companion".into()).spawn(move || working.work())?;
-    while is_running(process) {
-        thread::sleep(TICK);
+    let listener = UnixListener::from(io::stdin().as_fd().try_clone_to_owned()?);
+    let unstarted = || Failure::new("only `quorate sqlite run` starts the companion");
+    let token = Folder::setting("token").ok_or_else(unstarted)?;
+    let allows_delete = Folder::setting("allow_delete").is_some();
+    let companion = Arc::new(Companion {
+        folder: folder_of(target)?,
+        catalog: Catalog::new(target, allows_delete),
+        is_strict: Folder::setting("strict").is_some(),
+        names: Mutex::default(),
+        turn: Mutex::default(),
+        sized: Mutex::default(),
+        said: Mutex::default(),
+    });
+    // Neither is joined, so that a cluster that does not answer cannot delay the end.
+    let (surveys, surveyed) = mpsc::sync_channel(0);
+    let updating = Arc::clone(&companion);
+    thread::Builder::new().name("placeholders".into()).spawn(move || updating.update(&surveyed))?;
+    let (serving, timeout, own_token) =
+        (Arc::clone(&companion), target.node.timeout(), token.clone());
+    thread::Builder::new().name("service".into()).spawn(move || {
+        let Companion { catalog, folder, turn, sized, .. } = &*serving;
+        let moves = Moves { catalog, folder, is_allowed: allows_delete, timeout, turn };
+        Service { token: own_token, copies: Copies::new(catalog, folder, sized), moves }
+            .serve(&listener);
+    })?;
+    if !companion.guard(process, &surveys) {
+        processes::stop(process, &token);
     }
-    companion.survey();
     Ok(())
 }
 
-/// A process that has ended stays listed until its parent asks, perhaps after our own end.
-fn is_running(process: u32) -> bool {
-    let status = fs::read(format!("/proc/{process}/stat")).unwrap_or_default();
-    let state = status.iter().rposition(|byte| *byte == b')').and_then(|at| status.get(at + 2));
-    state.is_some_and(|state| !matches!(state, b'Z' | b'X'))
-}
-
 impl Companion {
-    fn work(&self) {
-        let (mut catalog, mut pause) = (Catalog::new(&self.target), PAUSE);
+    /// Returns true when the process has ended, or false as soon as it must be stopped.
+    fn guard(&self, process: u32, surveys: &SyncSender<Survey>) -> bool {
+        let mut due = Instant::now();
         loop {
-            thread::sleep(pause);
-            let began = Instant::now();
-            let survey = self.survey();
-            pause = PAUSE.max(began.elapsed() * SURVEY_SHARE);
-            // The program's own connections report a database that is away.
-            if let Ok(names) = catalog.names() {
-                survey.update(&self.folder, &names).into_iter().for_each(|line| self.say(line));
+            thread::sleep(TICK);
+            copying::forget_old(&self.sized);
+            let (has_ended, began) = (!processes::is_running(process), Instant::now());
+            if began < due && !has_ended {
+                continue;
             }
+            let survey = self.survey(has_ended);
+            if self.is_strict && !survey.plain.is_empty() {
+                return false;
+            } else if has_ended {
+                return true;
+            }
+            let pause = if self.is_strict { STRICT_PAUSE } else { PAUSE };
+            due = Instant::now() + pause.max(began.elapsed() * SURVEY_SHARE);
+            let _ = surveys.try_send(survey); // a later one will do if that thread is busy
         }
     }
 
-    fn survey(&self) -> Survey {
+    fn update(&self, surveyed: &Receiver<Survey>) {
+        while let Ok(survey) = surveyed.recv() {
+            let turn = self.turn.lock().unwrap_or_else(PoisonError::into_inner);
+            // The program's own connections report a database that is away.
+            if let Ok(names) = self.catalog.names() {
+                survey.update(&self.folder, &names).into_iter().for_each(|line| self.say(line));
+                *self.names.lock().unwrap_or_else(PoisonError::into_inner) = names;
+            }
+            drop(turn);
+            thread::sleep(PAUSE * 4 / 5); // until just before the next survey
+        }
+    }
+
+    fn survey(&self, has_ended: bool) -> Survey {
         let survey = Survey::of(&self.folder);
         for path in &survey.plain {
-            self.say(format!("error: {}", self.folder.refusal(path)));
+            let names = self.names.lock().unwrap_or_else(PoisonError::into_inner);
+            let replaces = self.folder.name_of(path).is_ok_and(|name| names.contains(&name));
+            let outcome =
+                if self.is_strict && !has_ended { "stopping the application: " } else { "" };
+            self.say(format!("error: {outcome}{}", self.folder.refusal(path, replaces)));
         }
         for link in &survey.exits {
             self.say(format!(

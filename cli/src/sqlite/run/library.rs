@@ -42,10 +42,16 @@ impl Preload {
             }
         }
         let library = match found {
-            Found::Library(library) => library,
+            Found::Library(library) if is_reachable(&library) => library,
+            Found::Library(library) => {
+                let copy = cache.join(SONAME);
+                copy_library(&library, &copy, |_| Some(())).map_err(|it| failed(&copy, &it))?;
+                copy
+            }
             Found::Module(module) => {
                 let copy = cache.join("module.so");
-                copy_module(&module, &copy).map_err(|error| failed(&copy, &error))?;
+                copy_library(&module, &copy, elf::make_python_optional)
+                    .map_err(|error| failed(&copy, &error))?;
                 copy
             }
         };
@@ -130,25 +136,44 @@ fn cache() -> Result<PathBuf, Failure> {
             && folder.symlink_metadata().is_ok_and(is_own)
             && statvfs(folder).is_ok_and(|it| !it.flags().intersects(unfit))
     };
-    own.into_iter().chain([env::temp_dir()]).map(|it| it.join(&name)).find(is_fit).ok_or_else(
-        || {
-            Failure::new(
-                "no usable cache directory for the preloaded files. Set XDG_CACHE_HOME to a \
-                 directory that you own, without spaces in its path, on a file system without \
-                 noexec",
-            )
-        },
-    )
+    let is_public = |folder: &PathBuf| {
+        // The mode is set despite the umask.
+        let open_up = || fs::set_permissions(folder, fs::Permissions::from_mode(0o755));
+        is_reachable(&folder.with_file_name(""))
+            && is_fit(folder)
+            && open_up().is_ok()
+            && is_reachable(folder)
+    };
+    let places = |more: Option<&str>| {
+        own.clone()
+            .into_iter()
+            .chain(more.map(PathBuf::from))
+            .chain([env::temp_dir()])
+            .map(|it| it.join(&name))
+    };
+    let for_root = geteuid().is_root().then(|| places(Some("/var/cache")).find(is_public));
+    for_root.flatten().or_else(|| places(None).find(is_fit)).ok_or_else(|| {
+        Failure::new(
+            "no usable cache directory for the preloaded files. Set XDG_CACHE_HOME to a directory \
+             that you own, without spaces in its path, on a file system without noexec",
+        )
+    })
 }
 
-fn copy_module(module: &Path, copy: &Path) -> io::Result<()> {
+/// False if a program that gives up root's rights would lose the path.
+fn is_reachable(path: &Path) -> bool {
+    let is_closed = |it: fs::Metadata| it.mode() & if it.is_dir() { 0o1 } else { 0o4 } == 0;
+    !geteuid().is_root() || !path.ancestors().any(|part| part.metadata().is_ok_and(is_closed))
+}
+
+fn copy_library(library: &Path, copy: &Path, adapt: fn(&mut [u8]) -> Option<()>) -> io::Result<()> {
     let stamp = |path: &Path| path.metadata().and_then(|it| Ok((it.len(), it.modified()?)));
-    let wanted = stamp(module)?;
+    let wanted = stamp(library)?;
     if stamp(copy).is_ok_and(|there| there == wanted) {
         return Ok(());
     }
-    let mut bytes = fs::read(module)?;
-    elf::make_python_optional(&mut bytes).ok_or(io::ErrorKind::InvalidData)?;
+    let mut bytes = fs::read(library)?;
+    adapt(&mut bytes).ok_or(io::ErrorKind::InvalidData)?;
     replace(copy, &bytes, wanted.1)
 }
 

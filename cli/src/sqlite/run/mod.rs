@@ -2,17 +2,22 @@
 //!
 //! ```text
 //!   the command    checks the folder, starts the companion, and becomes the program by exec
-//!   preload.c      in the program and its children: loads the library, and guards the folder
-//!   the library    SQLite's default VFS there; paths outside of the folder go to the system's
-//!   the companion  updates the placeholders, until the program ends
+//!   preload/       in the program and its children: loads the library, and watches file operations
+//!   the library    SQLite's VFS there; paths outside of the folder go to the system's
+//!   the companion  guards the folder, and does those file operations, until the program ends
 //! ```
 //!
 //! Since the command becomes the program, signals and the exit status need no forwarding.
 
+mod catalog;
 mod companion;
+mod copying;
 mod elf;
 mod library;
+mod moving;
 mod placeholders;
+mod processes;
+mod service;
 
 use std::ffi::OsString;
 use std::io::ErrorKind;
@@ -21,13 +26,16 @@ use std::path::{self, Path};
 use std::process::Command;
 use std::{env, fs};
 
+use nix::unistd::geteuid;
 use quorate_sqlite::Folder;
 
 use super::options::{Run, Target};
 use crate::failure::Failure;
 use crate::{output, source};
+use catalog::Catalog;
 use library::Preload;
-use placeholders::{Catalog, Survey};
+use placeholders::Survey;
+use service::Door;
 
 pub(super) use companion::accompany;
 
@@ -62,7 +70,7 @@ fn prepare(options: &Run, again: &[OsString]) -> Result<Command, Failure> {
     }
     elf::expect_preloadable(&command[0])?;
     let preload = Preload::install()?;
-    let mut catalog = Catalog::new(target);
+    let catalog = Catalog::new(target, false);
     // A database that cannot be reached leaves no new folder behind.
     catalog.connect()?;
     create_folder(&target.folder)?;
@@ -73,24 +81,39 @@ fn prepare(options: &Run, again: &[OsString]) -> Result<Command, Failure> {
     survey.retire_imported(&folder, &names)?;
     survey.update(&folder, &names).into_iter().for_each(|line| output::note(&line));
 
+    let unstarted = |error| Failure::new(format!("cannot start the companion process: {error}"));
+    let Door { listener, name, token } = Door::open().map_err(unstarted)?;
+    let mut companion = companion::command(target, &folder, listener, again);
     let mut program = Command::new(&command[0]);
-    program.args(&command[1..]).env(Folder::variable("folder"), &folder.path);
-    companion::start(target, &folder, again)?;
+    for command in [&mut companion, &mut program] {
+        command.env(Folder::variable("socket"), &name).env(Folder::variable("token"), &token);
+        pass_settings(options, &folder, command);
+        pass_credentials(target, command);
+    }
+    companion.status().map_err(unstarted)?;
+    preload.apply(program.args(&command[1..]));
+    Ok(program)
+}
+
+fn pass_settings(options: &Run, folder: &Folder, command: &mut Command) {
+    let (target, flag) = (&options.target, |is_set: bool| is_set.then(|| "1".to_owned()));
+    command.env(Folder::variable("folder"), &folder.path);
     for (name, value) in [
-        ("options", Some(folder.options)),
+        ("options", Some(folder.options.clone())),
         ("attach", target.attach.clone()),
         ("node", target.node.named().filter(|_| target.attach.is_none())),
+        ("timeout", Some(target.node.timeout().as_secs().to_string())),
+        ("user", Some(geteuid().to_string())),
         ("freshness", options.freshness.clone()),
         ("max_age", options.max_age.map(|seconds| seconds.to_string())),
+        ("strict", flag(options.strict)),
+        ("allow_delete", flag(options.allow_delete)),
     ] {
         match value {
-            Some(value) => program.env(Folder::variable(name), value),
-            None => program.env_remove(Folder::variable(name)),
+            Some(value) => command.env(Folder::variable(name), value),
+            None => command.env_remove(Folder::variable(name)),
         };
     }
-    pass_credentials(target, &mut program);
-    preload.apply(&mut program);
-    Ok(program)
 }
 
 /// A new folder is mentioned, since after a typing error the program's databases would be plain.

@@ -2,78 +2,29 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
-use quorate::{Access, Database, GuestError, Isolation, Value};
-use quorate_sqlite::{CLASSES, Content, Files, Folder};
+use quorate_sqlite::{Content, Folder};
 
-use super::super::options::Target;
+use super::super::copy::is_draft;
 use super::super::plain::beside;
 use super::failed;
 use crate::failure::Failure;
-use crate::{output, source};
+use crate::output;
 
 /// The ending of a plain database that has made way for the replicated one.
 const RETIRED: &str = ".before-quorate";
 
-/// Knows the names of the database's files. As a guest it fetches none of their pages.
-pub(super) struct Catalog<'t> {
-    target: &'t Target,
-    database: Option<Database>,
-}
-
 /// The databases on the disk, in the folder and all below it.
 #[derive(Default)]
 pub(super) struct Survey {
-    placeholders: Vec<PathBuf>,
+    placeholders: Vec<(PathBuf, fs::Metadata)>,
+    /// The snapshots that programs have copied here.
+    copies: Vec<PathBuf>,
     pub(super) plain: Vec<PathBuf>,
     /// The symbolic links that lead to a folder or a plain database outside.
     pub(super) exits: Vec<PathBuf>,
-}
-
-impl<'t> Catalog<'t> {
-    pub(super) fn new(target: &'t Target) -> Self {
-        Catalog { target, database: None }
-    }
-
-    /// A guest stays without a database while the cluster has never had a file.
-    pub(super) fn connect(&mut self) -> Result<(), Failure> {
-        let Target { attach, node, .. } = self.target;
-        if self.database.is_some() {
-            return Ok(());
-        }
-        if let Some(name) = attach {
-            self.database = Some(source::attach(name, node, true)?);
-            return Ok(());
-        }
-        let options = node.guest_options()?.with_read_only(true).with_classes([CLASSES[0]]);
-        match Database::visit(&source::address(node).unwrap_or_default(), options) {
-            Ok(database) => self.database = Some(database),
-            Err(GuestError::UnknownClass { .. }) => {}
-            Err(error) => return Err(Failure::new(error)),
-        }
-        Ok(())
-    }
-
-    pub(super) fn names(&mut self) -> Result<BTreeSet<String>, Failure> {
-        self.connect()?;
-        let Some(database) = &self.database else { return Ok(BTreeSet::new()) };
-        if database.is_attached() {
-            return Ok(Files::of(database).list()?.into_iter().map(|file| file.name).collect());
-        }
-        source::catch_up(database); // without a quorum, the program starts on what is there
-        let mut connection = database.connect().map_err(Failure::new)?;
-        let tx = connection.begin(Access::ReadOnly, Isolation::Snapshot).map_err(Failure::new)?;
-        let mut names = BTreeSet::new();
-        for (_, file) in tx.scan(CLASSES[0]).map_err(Failure::new)? {
-            if let (Ok(Value::Text(name)), Ok(bytes)) = (file.value("name"), file.value("bytes"))
-                && bytes != Value::from(0_u64)
-            {
-                names.insert(name);
-            }
-        }
-        Ok(names)
-    }
 }
 
 impl Survey {
@@ -92,8 +43,12 @@ impl Survey {
                     continue;
                 }
                 match Content::at(&path) {
-                    Ok(Content::Placeholder) => survey.placeholders.push(path),
-                    Ok(Content::Plain) if !is_retired(&path) => survey.plain.push(path),
+                    Ok(Content::Placeholder) => {
+                        survey.placeholders.extend(entry.metadata().map(|found| (path, found)));
+                    }
+                    _ if is_retired(&path) || is_draft(&path) => {}
+                    Ok(Content::Plain) => survey.plain.push(path),
+                    Ok(Content::Copy) => survey.copies.push(path),
                     _ => {}
                 }
             }
@@ -111,24 +66,35 @@ impl Survey {
     ) -> Result<(), Failure> {
         let is_new = |path: &&PathBuf| !folder.name_of(path).is_ok_and(|it| names.contains(&it));
         let refusals: Vec<_> =
-            self.plain.iter().filter(is_new).map(|path| folder.refusal(path)).collect();
+            self.plain.iter().filter(is_new).map(|path| folder.refusal(path, false)).collect();
         if !refusals.is_empty() {
             return Err(Failure::new(refusals.join("\n")));
         }
-        self.plain.iter().try_for_each(|path| retire(path))
+        let hiding = self.copies.iter().filter(|path| !is_new(path));
+        self.plain.iter().chain(hiding).try_for_each(|path| retire(path))
     }
 
-    /// Gives each file its placeholder, and no other path. Returns warnings.
+    /// Gives each file its placeholder, and removes those that Quorate made for files that are
+    /// gone. Returns warnings.
     ///
     /// `names` must be newer than the survey, or a new database would lose its placeholder.
     pub(super) fn update(&self, folder: &Folder, names: &BTreeSet<String>) -> Vec<String> {
         let mut warnings = Vec::new();
-        for path in &self.placeholders {
-            let is_gone = folder.name_of(path).is_ok_and(|name| !names.contains(&name));
-            if is_gone && fs::remove_file(path).is_ok() {
-                let path = path.display();
+        for (path, found) in &self.placeholders {
+            let has_database = folder.name_of(path).is_ok_and(|name| names.contains(&name));
+            let (is_signed, shown) = (Folder::is_signed(found), path.display());
+            if !is_unchanged(path, found) || has_database && is_signed {
+                continue;
+            } else if has_database {
+                Folder::sign(path);
+            } else if !is_signed {
                 warnings.push(format!(
-                    "warning: removed the placeholder {path}, because its replicated database no \
+                    "warning: {shown} has no data: it is a placeholder or a copy of one, and no \
+                     replicated database has that name. You can delete it"
+                ));
+            } else if fs::remove_file(path).is_ok() {
+                warnings.push(format!(
+                    "warning: removed the placeholder {shown}, because its replicated database no \
                      longer exists"
                 ));
             }
@@ -148,6 +114,12 @@ impl Survey {
     }
 }
 
+/// A program may have written to the path since the survey.
+fn is_unchanged(path: &Path, before: &fs::Metadata) -> bool {
+    let state = |it: &fs::Metadata| (it.ino(), it.len(), it.ctime(), it.ctime_nsec());
+    path.symlink_metadata().is_ok_and(|now| state(&now) == state(before))
+}
+
 fn is_exit(folder: &Folder, link: &Path) -> bool {
     let outside = link.canonicalize().ok().filter(|end| !end.starts_with(&folder.path));
     outside.is_some_and(|end| end.is_dir() || matches!(Content::at(&end), Ok(Content::Plain)))
@@ -160,7 +132,8 @@ fn is_retired(path: &Path) -> bool {
 fn retire(path: &Path) -> Result<(), Failure> {
     // Programs that start together take turns, or one could move a placeholder onto the kept file.
     let _turn = fs::File::open(path).inspect(|file| drop(file.lock()));
-    if Content::at(path).map_err(|error| failed(path, &error))? != Content::Plain {
+    let content = Content::at(path).map_err(|error| failed(path, &error))?;
+    if !matches!(content, Content::Plain | Content::Copy) {
         return Ok(());
     }
     let retired = beside(path, RETIRED);

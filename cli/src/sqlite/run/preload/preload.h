@@ -1,0 +1,125 @@
+/* The library that `quorate sqlite run` preloads into a program and its children.
+ *
+ *   start.c    the command's settings, and the C library's own functions
+ *   objects.c  learns of each library that is loaded, and binds it to the stand-ins
+ *   sqlite.c   gives each shared SQLite the VFS
+ *   ask.c      asks the companion about a database
+ *   reading.c  stat and open, which give a database's size and a snapshot of it
+ *   locking.c  refuses the lock of a SQLite without the VFS
+ *   moving.c   delete, rename and link
+ *
+ * Programs call the file functions in signal handlers and after a fork. So those take no lock,
+ * start no thread and allocate nothing, and the companion does their work on a database.
+ */
+#undef _FILE_OFFSET_BITS /* these would rename the functions that are defined here */
+#undef _FORTIFY_SOURCE
+#define _GNU_SOURCE
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <link.h>
+#include <stdarg.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define EXPORTED __attribute__((visibility("default")))
+
+/* Begins the function that stands in for the C library's. Its name in C differs, so that no
+ * header's declaration applies to it. */
+#define STAND_IN(type, name, ...)                                                                  \
+    EXPORTED type our_##name(__VA_ARGS__) __asm__(#name);                                          \
+    type our_##name(__VA_ARGS__)
+
+/* A second name for a stand-in. */
+#define ALSO(other, name)                                                                          \
+    EXPORTED __typeof__(our_##name) our_##other __asm__(#other) __attribute__((alias(#name)))
+
+#define CALLER __builtin_return_address(0)
+
+/* start.c */
+
+#define NEXT_FUNCTIONS(F)                                                                          \
+    F(openat)                                                                                      \
+    F(fopen)                                                                                       \
+    F(freopen) F(fclose) F(close) F(fstat) F(fstatat) F(statx) F(truncate) F(ftruncate) F(fcntl)   \
+        F(flock) F(unlinkat) F(remove) F(renameat) F(renameat2) F(linkat)
+#define NUMBER(name) NEXT_##name,
+enum { NEXT_FUNCTIONS(NUMBER) NEXT_COUNT };
+
+/* The function that ours stands in for. */
+#define NEXT(name) ((__typeof__(name) *)next_function(NEXT_##name))
+void *next_function(int number);
+
+/* A setting of the command, such as "FOLDER", as it was at the process's start. */
+const char *setting(const char *name);
+
+/* The part of a full path that is within the folder, or null. */
+const char *within_folder(const char *path);
+
+/* Prints a line, without the bytes that would steer a terminal. `second` may be null. */
+void say(const char *first, const char *second);
+
+/* Prints a reason, and returns -1 with this errno. */
+int refuse(int code, const char *path, const char *reason);
+
+/* objects.c */
+
+/* A loaded executable or library. */
+typedef struct {
+    uintptr_t start, end;
+    const char *path;
+    uintptr_t base;
+    const ElfW(Phdr) * headers;
+    int header_count;
+} Object;
+
+/* Its path is null if no object has this address. */
+Object object_at(const void *address);
+
+/* sqlite.c */
+
+/* Redirects the SQLite of an object that nobody has used yet, if it has one. */
+void meet_new_sqlite(Object object);
+
+/* True for Quorate's own code, and while SQLite resolves a path. Both need the files as they are.
+ */
+int is_ours(const void *caller);
+
+/* ask.c */
+
+/* As `Answer` in service.rs. */
+struct answer {
+    int64_t code; /* an errno; ENOENT if there is no such database */
+    int64_t bytes, seconds, nanoseconds;
+    int64_t text_bytes;
+};
+
+/* The code of a companion that cannot be reached, about which nothing was printed. */
+#define NO_COMPANION ESRCH
+#define COMPANION_GONE                                                                             \
+    "the companion of `quorate sqlite run` is not running. It ends with the first process, so "    \
+    "run the application in the foreground"
+
+/* Prints the companion's text, and writes the database to `into` unless that is -1. */
+struct answer ask(const char *verb, const char *path, const char *other, int into);
+
+/* reading.c */
+
+int real_stat(int base, const char *name, struct stat *found, int flags);
+
+/* The full path of an open file. */
+int path_of(int file, char path[PATH_MAX]);
+
+/* Also gives the file's full path. `flags` is 0 or AT_SYMLINK_NOFOLLOW. */
+int is_placeholder(int base, const char *name, int flags, char path[PATH_MAX]);
+
+/* For a file that stands for a database: its placeholder's path, and the process that opened it. */
+pid_t snapshot_of(int file, char path[PATH_MAX]);
+
+/* True once, if this thread's last use of a placeholder was a failed attempt to overwrite this. */
+int was_spared(const char *path);
