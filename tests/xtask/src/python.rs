@@ -138,6 +138,7 @@ fn bench(tools: &Environment, args: &[String]) -> Result<(), String> {
 /// The comparisons of `tests/sqlite`, with its types and style; with arguments only pytest.
 pub(crate) fn sqlite(args: &[String]) -> Result<(), String> {
     tools::CHROMIUM.want();
+    tools::PHP.want();
     with_package()?;
     let suite = Suite::install("tests/sqlite", "sqlite")?;
     let mut pytest = suite.tool("pytest", &["--quiet", "--capture=no"]);

@@ -104,6 +104,12 @@ pub(crate) const SQLITE_HOSTS: Tool = Tool {
     probe: "sqlite3 --version && perl -MDBD::SQLite -e 1",
 };
 
+/// PHP-FPM with SQLite, and a client for it.
+pub(crate) const PHP: Tool = Tool {
+    packages: &["php-fpm", "php-sqlite3", "libfcgi-bin"],
+    probe: "ls /usr/sbin/php-fpm* /usr/lib/php/*/pdo_sqlite.so /usr/bin/cgi-fcgi",
+};
+
 pub(crate) const DQLITE: Tool =
     Tool { packages: &["libdqlite-dev"], probe: "test -e /usr/include/dqlite.h" };
 
