@@ -5,8 +5,8 @@ use std::path::Path;
 use std::process::Command;
 
 const FOLDER: &str = "src/sqlite/run/preload";
-const SOURCES: [&str; 7] =
-    ["ask.c", "locking.c", "moving.c", "objects.c", "reading.c", "sqlite.c", "start.c"];
+const SOURCES: [&str; 9] =
+    ["ask", "files", "locking", "moving", "objects", "reading", "sizes", "sqlite", "start"];
 
 fn main() {
     println!("cargo::rerun-if-changed={FOLDER}");
@@ -17,7 +17,7 @@ fn main() {
     let mut command = Command::new(compiler.path());
     command.args(flags).args(["-shared", "-fPIC", "-fvisibility=hidden", "-s"]);
     command.arg("-ftls-model=initial-exec"); // the other models may allocate
-    command.args(SOURCES.map(|name| Path::new(FOLDER).join(name)));
+    command.args(SOURCES.map(|name| Path::new(FOLDER).join(name).with_extension("c")));
     command.args(["-ldl", "-o"]).arg(library);
     assert!(command.status().is_ok_and(|status| status.success()), "{command:?} failed");
 }

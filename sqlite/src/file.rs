@@ -26,7 +26,7 @@ const WITHOUT_WAL: [u8; 2] = [1, 1];
 const STORED_WAL: [u8; 2] = [2, 1];
 
 /// The byte of the header that says how much of each page an extension uses.
-const RESERVED_BYTES: usize = 20;
+pub(crate) const RESERVED_BYTES: usize = 20;
 
 /// The bytes of the header that count the changes of the schema.
 const COOKIE: std::ops::Range<usize> = 40..44;
@@ -441,7 +441,7 @@ impl File {
 }
 
 /// False for a header that an extension has encrypted, or guards by a checksum. It is left alone.
-pub(crate) fn is_plain(header: &[u8]) -> bool {
+fn is_plain(header: &[u8]) -> bool {
     header.len() >= COOKIE.end && header.starts_with(MAGIC) && header[RESERVED_BYTES] == 0
 }
 

@@ -15,7 +15,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use quorate::forks;
 
-use crate::file::MAGIC;
+use crate::file::{MAGIC, RESERVED_BYTES};
 use crate::{Error, Files};
 
 /// The command's preloaded library knows its first line and its length.
@@ -28,7 +28,13 @@ const _: () = assert!(PLACEHOLDER.len() == 180);
 /// The bytes of SQLite's header that name the version which last wrote the file.
 const LAST_WRITER: std::ops::Range<usize> = 96..100;
 
-/// Those bytes in a copy of a replicated database. Any SQLite that writes the copy replaces them.
+/// The bytes of the header that are always zero.
+const UNUSED: std::ops::Range<usize> = 72..92;
+
+/// SQLite's `cksumvfs` reserves this much of each page.
+const CHECKSUM_BYTES: u8 = 8;
+
+/// The last writer of a copy of a replicated database. Any SQLite that writes the copy replaces them.
 const COPY: &[u8] = b"QRTE";
 
 /// Stands for the slash in the name of a subfolder's file.
@@ -155,10 +161,15 @@ impl Folder {
         found.mtime_nsec() == i64::from(signature(found))
     }
 
-    /// Marks the header of a plain database as that of a [copy](Content::Copy).
+    /// Marks the header of a plain database as that of a [copy](Content::Copy), unless an extension
+    /// has encrypted it, or guards it by a checksum.
     pub fn mark_copy(header: &mut [u8]) {
-        if let Some(bytes) = header.get_mut(LAST_WRITER) {
-            bytes.copy_from_slice(COPY);
+        let is_readable = header.starts_with(MAGIC) && header.get(UNUSED) == Some(&[0; 20]);
+        if is_readable
+            && header[RESERVED_BYTES] != CHECKSUM_BYTES
+            && header.len() >= LAST_WRITER.end
+        {
+            header[LAST_WRITER].copy_from_slice(COPY);
         }
     }
 
@@ -213,6 +224,14 @@ impl Content {
     /// If a file that may be a database cannot be read.
     pub fn at(path: &Path) -> io::Result<Content> {
         let bytes = match path.symlink_metadata() {
+            // Reading it would end the program's own locks on it.
+            Ok(found)
+                if found.is_file()
+                    && found.len() == PLACEHOLDER.len() as u64
+                    && Folder::is_signed(&found) =>
+            {
+                return Ok(Content::Placeholder);
+            }
             Ok(found) if found.is_file() => found.len(),
             Ok(_) => return Ok(Content::Other),
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Content::Nothing),

@@ -354,7 +354,10 @@ impl Main {
         if self.can_exclude {
             self.is_exclusive = is_wanted;
             // A file that is closed or inherited fails its next read.
-            let _ = self.link.with(|file| Ok(file.set_exclusive(is_wanted)));
+            let _ = self.link.with(|file| {
+                file.set_exclusive(is_wanted);
+                Ok(())
+            });
         } else if is_wanted {
             let remedy = match Folder::is_adopted() {
                 true => "open it for writing, and pass --strict to `quorate sqlite run`",

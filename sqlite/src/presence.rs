@@ -13,7 +13,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use quorate::forks::locks::Mutex;
-use quorate::{Database, LeaderLock, LockStatus, forks, printable};
+use quorate::{Database, Freshness, LeaderLock, LockStatus, forks, printable};
 
 use crate::Error;
 use crate::classes::{self, PAGE};
@@ -37,8 +37,14 @@ const CLAIM_WAIT: Duration = Duration::from_secs(60);
 /// So many processes are asked at a time.
 const ASKED_MAX: usize = 256;
 
-/// The size of a summary, which is a Bloom filter. A baton has at most 512 bytes.
-const SUMMARY_BYTES: usize = 500;
+/// The size of the Bloom filter in a summary. A baton has at most 512 bytes.
+const FILTER_BYTES: usize = 500;
+
+/// A process with 4000 open files seems to have another one open in 3 of 4 answers.
+const QUESTIONS_MAX: usize = 32;
+
+/// How long a deletion waits for a quorum. An election is over much sooner.
+const QUORUM_WAIT: Duration = Duration::from_secs(3);
 
 /// The presences that a thread serves, with the [`forks::depth`] of their process.
 type Served = Mutex<Vec<(u32, Weak<Presence>)>>;
@@ -183,28 +189,62 @@ fn serve_all() {
     }
 }
 
+/// It begins with a salt, so that asking again can clear a name that only seems to be in it.
 fn summary<'n>(names: impl Iterator<Item = &'n String>) -> Vec<u8> {
-    let mut summary = vec![0; SUMMARY_BYTES];
-    for (byte, bit) in names.flat_map(|name| places(name)) {
-        summary[byte] |= bit;
+    let salt = classes::random().unwrap_or_default().to_le_bytes();
+    let mut filter = [0; FILTER_BYTES];
+    for (byte, bit) in names.flat_map(|name| places(salt, name)) {
+        filter[byte] |= bit;
     }
-    summary
+    [&salt[..], &filter].concat()
 }
 
 /// The bytes and bits that stand for a name in a summary. All releases must agree on them.
-fn places(name: &str) -> [(usize, u8); 4] {
+fn places(salt: [u8; 8], name: &str) -> [(usize, u8); 2] {
     let mix = |hash: u64, byte: u8| {
         (hash ^ u64::from(byte)).wrapping_mul(0x9E37_79B9_7F4A_7C15).rotate_left(29)
     };
-    let hash = name.bytes().chain([0; 2]).fold(1, mix);
-    [0, 16, 32, 48].map(|shift| {
-        let place = usize::from((hash >> shift) as u16) % (SUMMARY_BYTES * 8);
+    let hash = name.bytes().chain([0; 2]).fold(u64::from_le_bytes(salt), mix);
+    [0, 32].map(|shift| {
+        let place = (hash >> shift) as u32 as usize % (FILTER_BYTES * 8);
         (place / 8, 1 << (place % 8))
     })
 }
 
 fn is_in(summary: &[u8], name: &str) -> bool {
-    places(name).iter().all(|(byte, bit)| summary.get(*byte).is_some_and(|it| it & bit != 0))
+    let Some((salt, filter)) = summary.split_first_chunk() else { return false };
+    places(*salt, name).iter().all(|(byte, bit)| filter.get(*byte).is_some_and(|it| it & bit != 0))
+}
+
+/// Asks a holder again, until its answers leave no doubt. Returns a name that it has open.
+fn open_among<'n>(
+    database: &Database,
+    key: &str,
+    mut summary: Vec<u8>,
+    names: &[&'n str],
+    deadline: Instant,
+) -> Result<Option<&'n str>, Error> {
+    let mut suspects = names.to_vec();
+    for _ in 0..QUESTIONS_MAX {
+        suspects.retain(|name| is_in(&summary, name));
+        if suspects.is_empty() {
+            return Ok(None);
+        }
+        summary = summaries(database, &[key], deadline)?.concat();
+    }
+    Ok(suspects.first().copied())
+}
+
+/// A summary is empty if its holder is gone. But an election can lose one too, so that needs a
+/// second answer.
+fn summaries(database: &Database, keys: &[&str], deadline: Instant) -> Result<Vec<Vec<u8>>, Error> {
+    let mut all = batons(database, keys, deadline)?;
+    let (silent, keys): (Vec<_>, Vec<&str>) =
+        all.iter_mut().zip(keys).filter(|it| it.0.is_empty()).unzip();
+    for (summary, second) in silent.into_iter().zip(batons(database, &keys, deadline)?) {
+        *summary = second;
+    }
+    Ok(all)
 }
 
 /// Fails with [`Error::Open`] if a process has one of the files open. It takes about three seconds
@@ -218,6 +258,7 @@ pub(crate) fn expect_closed(
         return Ok(());
     }
     let deadline = Instant::now() + limit;
+    await_quorum(database)?;
     // A new leader grants this one only when all holders have had the time to come back.
     batons(database, &[GATE], deadline)?;
     let mut asked = BTreeSet::from([GATE.to_owned()]);
@@ -232,10 +273,10 @@ pub(crate) fn expect_closed(
         holders.retain(|holder| asked.insert(holder.key.clone()));
         for holders in holders.chunks(ASKED_MAX) {
             let keys: Vec<&str> = holders.iter().map(|holder| holder.key.as_str()).collect();
-            for (holder, summary) in holders.iter().zip(batons(database, &keys, deadline)?) {
-                if let Some(name) = names.iter().find(|name| is_in(&summary, name)) {
+            for (holder, summary) in holders.iter().zip(summaries(database, &keys, deadline)?) {
+                if let Some(name) = open_among(database, &holder.key, summary, names, deadline)? {
                     let user = printable(&holder.name).into_owned();
-                    return Err(Error::Open { name: (*name).to_owned(), user });
+                    return Err(Error::Open { name: name.to_owned(), user });
                 }
             }
         }
@@ -243,6 +284,18 @@ pub(crate) fn expect_closed(
             return Ok(());
         }
     }
+}
+
+/// The locks would wait until the deadline, and the user may have given up by then.
+fn await_quorum(database: &Database) -> Result<(), Error> {
+    let (connection, began) = (database.connect_internal()?, Instant::now());
+    while let Err(error) = connection.fresh(Freshness::Linearizable, Some(QUORUM_WAIT)) {
+        if began.elapsed() >= QUORUM_WAIT {
+            return Err(unknown(&error.cause()));
+        }
+        thread::park_timeout(TICK);
+    }
+    Ok(())
 }
 
 /// Takes each lock for a moment, and returns the batons.

@@ -4,7 +4,6 @@ use std::io::{self, Write};
 use std::sync::Arc;
 
 use crate::classes::PAGE_BYTES;
-use crate::file::is_plain;
 use crate::files::Slot;
 use crate::reads::Reads;
 use crate::{Error, Files, Folder};
@@ -53,7 +52,7 @@ impl Snapshot {
             let chunk = &mut buffer[..(self.bytes - offset).min(CHUNK_BYTES as u64) as usize];
             let read = self.slot.lock().as_mut().map(|file| file.read_shifted(offset, chunk));
             read.unwrap_or(Err(Error::Closed)).map_err(io::Error::other)?;
-            if offset == 0 && is_plain(chunk) {
+            if offset == 0 {
                 Folder::mark_copy(chunk);
             }
             into.write_all(chunk)?;

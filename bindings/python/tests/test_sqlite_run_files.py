@@ -85,6 +85,35 @@ for write in grow, in_child:
     output(python(program))
 
 
+def test_a_copy_never_lacks_the_commit_of_another_thread(db: quorate.Database) -> None:
+    program = """import threading
+def grow(): sqlite3.connect("data/a.db").executescript("INSERT INTO t VALUES (zeroblob(9000))")
+read("data/a.db"), os.stat("data/a.db")
+(other := threading.Thread(target=grow)).start(), other.join()
+try: assert len(open("data/a.db", "rb").read()) > 8192
+except BlockingIOError: assert len(open("data/a.db", "rb").read()) > 8192"""
+    output(python(program))
+
+
+def test_a_file_that_was_opened_earlier_gives_the_rows(db: quorate.Database) -> None:
+    program = """import tempfile
+for get in lambda file: file.read(), lambda file: os.read(file.fileno(), 9000):
+    file = tempfile.NamedTemporaryFile(dir="data", delete=False)
+    make(file.name)
+    print(len(get(file)))"""
+    assert output(python(program)) == "8192\n8192\n"
+
+
+def test_a_guest_archives_a_growing_database_at_its_first_try() -> None:
+    with LocalCluster(1, EMPTY) as nodes, closing(sqlite.connect(nodes[0], "a.db")) as app:
+        app.executescript(TABLE)
+        archived = started(shell, "tar -cf t data/a.db", f"--node {nodes._addresses[0]}")
+        while not archived.done():
+            app.executescript("INSERT INTO t VALUES (zeroblob(5000))")
+            time.sleep(0.01)
+        output(archived.result())
+
+
 def test_an_archive_of_a_growing_database_is_whole(db: quorate.Database) -> None:
     program = """import tarfile
 with tarfile.open("t", "w") as archive:
@@ -131,12 +160,23 @@ def test_nothing_overwrites_a_database(db: quorate.Database) -> None:
 
 def test_a_lock_on_the_file_excludes_other_processes(db: quorate.Database) -> None:
     program = """import fcntl
-def is_free(): return subprocess.run(["flock", "-n", "data/a.db", "true"]).returncode == 0
-with open("data/a.db", "rb") as file:
-    fcntl.flock(file, fcntl.LOCK_EX)
-    print(is_free(), len(file.read()))
-print(is_free())"""
-    assert output(python(program)) == "False 8192\nTrue\n"
+def is_free(lock):
+    if not (child := os.fork()):
+        try: lock(open("data/a.db", "r+b"))
+        except OSError: os._exit(1)
+        os._exit(0)
+    return os.waitpid(child, 0)[1] == 0
+NOW = fcntl.LOCK_EX | fcntl.LOCK_NB
+for lock in (
+    lambda file: fcntl.flock(file, NOW),
+    lambda file: fcntl.lockf(file, NOW),
+    lambda file: os.lockf(file.fileno(), os.F_TLOCK, 0),
+):
+    with open("data/a.db", "r+b") as file:
+        lock(file), os.stat("data/a.db"), read("data/a.db")
+        print(is_free(lock), len(file.read()))
+    print(is_free(lock))"""
+    assert output(python(program)) == "False 8192\nTrue\n" * 3
 
 
 def test_by_default_a_database_is_not_moved_or_deleted(db: quorate.Database) -> None:
@@ -146,12 +186,12 @@ with contextlib.suppress(PermissionError):
     shutil.move("data/a.db", "moved.db")  # after a refused rename, it copies and deletes
 subprocess.run(["rm", "-r", "data"])
 print(*os.listdir("data"), read("data/a.db"))
-os.rename("data", "old")
+subprocess.run(["mv", "data", "old"]), os.rename(os.getcwd(), os.getcwd() + "-old")
 """
     ended = python(program)
     assert (ended.stdout, list(sqlite.files(db))) == ("a.db 7\n", ["a.db"]), ended.stderr
     assert ended.stderr.count(f"pass {ALLOW}") == 3
-    assert "it contains replicated databases" in ended.stderr
+    assert ended.stderr.count("it contains replicated databases") == 2
 
 
 def test_a_deleted_database_is_restored(db: quorate.Database) -> None:
@@ -170,6 +210,16 @@ sqlite3.connect("data/a.db").executescript("CREATE TABLE t (n); INSERT INTO t VA
     assert listed.stdout.split() == ["8192", "a.db"] and list(sqlite.files(db)) == ["a.db"]
     output(command(f"remove {listed.stderr.split()[0]}"))
     assert "no deleted SQLite file" in command("restore a.db --replace").stderr
+
+
+def test_an_archive_that_is_unpacked_over_a_database_is_reported(db: quorate.Database) -> None:
+    ended = shell("tar -cf t data/a.db; tar -xf t; sleep 0.5", f"{ALLOW} --strict")
+    assert ended.returncode == 0 and "a.db is a plain SQLite database" in ended.stderr
+
+
+def test_a_deletion_needs_no_standard_error(db: quorate.Database) -> None:
+    output(shell("rm data/a.db 2>&-", ALLOW))
+    assert not sqlite.files(db)
 
 
 def test_a_database_is_renamed_on_all_nodes(db: quorate.Database) -> None:

@@ -52,6 +52,7 @@ pub(super) fn free(files: &Files, name: &str, timeout: Duration) -> Result<(), F
 
 /// By `NAME:TIME`, or the newest by its name.
 fn find(files: &Files, name: &str) -> Result<Deleted, Failure> {
+    let name = name.replace('/', "%2F"); // as a path within the folder
     let is_meant = |it: &Deleted| it.name == name || it.to_string() == name;
     Deleted::all(files)?.into_iter().rfind(is_meant).ok_or_else(|| {
         Failure::new(format!(

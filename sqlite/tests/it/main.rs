@@ -4,6 +4,7 @@
 mod files;
 mod lock;
 mod model;
+mod moves;
 mod pragmas;
 mod reads;
 mod support;

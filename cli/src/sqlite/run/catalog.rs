@@ -1,13 +1,13 @@
 //! The connection by which the command and its companion reach the database.
 //!
-//! As a guest it fetches no page until a program copies, deletes or renames a database.
+//! As a guest it fetches no page until a program treats a database as a file.
 
 use std::collections::BTreeSet;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, OnceLock, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use quorate::{Access, AttachOptions, Database, GuestError, Isolation, Record, Value};
+use quorate::{Access, AttachOptions, Database, Freshness, GuestError, Isolation, Record, Value};
 use quorate_sqlite::{CLASSES, Files, is_node_away, is_owner_away};
 
 use super::super::options::Target;
@@ -20,6 +20,12 @@ const PAUSE: Duration = Duration::from_millis(50);
 /// A longer wait for the node is mentioned, since its name may be mistyped.
 const SILENT_WAIT: Duration = Duration::from_secs(2);
 
+/// So much is fetched at the first `stat`, so that a copy can have the size that the `stat` gave.
+const SMALL_BYTES: u64 = 64 << 20;
+
+/// How long a `stat` waits for the commits of other nodes.
+const CATCH_UP: Duration = Duration::from_secs(1);
+
 /// Each file that is being copied needs two.
 const CONNECTIONS_MAX: u32 = 4096;
 
@@ -27,6 +33,7 @@ pub(super) struct Catalog {
     target: Target,
     may_write: bool,
     visit: Mutex<Option<Visit>>,
+    is_small: OnceLock<bool>,
 }
 
 #[derive(Clone)]
@@ -45,7 +52,12 @@ pub(super) struct Version {
 
 impl Catalog {
     pub(super) fn new(target: &Target, may_write: bool) -> Catalog {
-        Catalog { target: target.clone(), may_write, visit: Mutex::default() }
+        Catalog {
+            target: target.clone(),
+            may_write,
+            visit: Mutex::default(),
+            is_small: OnceLock::new(),
+        }
     }
 
     /// Waits for the node, up to the time limit.
@@ -58,9 +70,17 @@ impl Catalog {
         Ok(self.visit(true)?.and_then(|visit| visit.files))
     }
 
-    /// As [`Catalog::files`], unless that would fetch the pages.
+    /// As [`Catalog::files`], unless a guest would have to fetch much, or to wait for its node.
     pub(super) fn files_at_hand(&self) -> Result<Option<Files>, Failure> {
-        Ok(self.visit(false)?.and_then(|visit| visit.files))
+        let Some(Visit { database, files }) = self.visit(false)? else { return Ok(None) };
+        let is_small = || bytes_of_all(&database).is_ok_and(|bytes| bytes <= SMALL_BYTES);
+        if files.is_none()
+            && source::lag(&database).is_none()
+            && *self.is_small.get_or_init(is_small)
+        {
+            return self.files();
+        }
+        Ok(files)
     }
 
     pub(super) fn names(&self) -> Result<BTreeSet<String>, Failure> {
@@ -85,8 +105,10 @@ impl Catalog {
     /// None if there is no such database.
     pub(super) fn version(&self, name: &str) -> Result<Option<Version>, Failure> {
         let Some(Visit { database, .. }) = self.visit(false)? else { return Ok(None) };
-        source::catch_up(&database);
         let mut connection = database.connect().map_err(Failure::new)?;
+        if source::lag(&database).is_none() {
+            let _ = connection.fresh(Freshness::Linearizable, Some(CATCH_UP)); // or what is there
+        }
         let tx = connection.begin(Access::ReadOnly, Isolation::Snapshot).map_err(Failure::new)?;
         if tx.dictionary().class_by_name(CLASSES[0]).is_none() {
             return Ok(None);
@@ -150,6 +172,13 @@ impl Catalog {
             Err(error) => Err(Failure { is_passing: is_node_away(&error), ..Failure::new(error) }),
         }
     }
+}
+
+fn bytes_of_all(database: &Database) -> Result<u64, Failure> {
+    let mut connection = database.connect().map_err(Failure::new)?;
+    let tx = connection.begin(Access::ReadOnly, Isolation::Snapshot).map_err(Failure::new)?;
+    let files = tx.scan(CLASSES[0]).map_err(Failure::new)?;
+    Ok(files.filter_map(|(_, file)| Version::of(&file)).map(|version| version.bytes).sum())
 }
 
 impl Version {

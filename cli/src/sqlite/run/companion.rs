@@ -9,6 +9,7 @@ use std::ffi::OsString;
 use std::os::fd::{AsFd as _, OwnedFd};
 use std::os::unix::net::UnixListener;
 use std::os::unix::process::CommandExt as _;
+use std::path::PathBuf;
 use std::process::{self, Command, Stdio};
 use std::sync::mpsc::{self, Receiver, SyncSender};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -50,6 +51,7 @@ struct Companion {
     names: Mutex<BTreeSet<String>>,
     /// See [`Moves::turn`].
     turn: Mutex<()>,
+    vacated: Mutex<VecDeque<String>>,
     sized: Mutex<VecDeque<Sized>>,
     said: Mutex<BTreeSet<String>>,
 }
@@ -84,6 +86,7 @@ pub(in crate::sqlite) fn accompany(target: &Target, process: u32) -> Result<(), 
         is_strict: Folder::setting("strict").is_some(),
         names: Mutex::default(),
         turn: Mutex::default(),
+        vacated: Mutex::default(),
         sized: Mutex::default(),
         said: Mutex::default(),
     });
@@ -94,8 +97,8 @@ pub(in crate::sqlite) fn accompany(target: &Target, process: u32) -> Result<(), 
     let (serving, timeout, own_token) =
         (Arc::clone(&companion), target.node.timeout(), token.clone());
     thread::Builder::new().name("service".into()).spawn(move || {
-        let Companion { catalog, folder, turn, sized, .. } = &*serving;
-        let moves = Moves { catalog, folder, is_allowed: allows_delete, timeout, turn };
+        let Companion { catalog, folder, turn, vacated, sized, .. } = &*serving;
+        let moves = Moves { catalog, folder, is_allowed: allows_delete, timeout, turn, vacated };
         Service { token: own_token, copies: Copies::new(catalog, folder, sized), moves }
             .serve(&listener);
     })?;
@@ -143,11 +146,15 @@ impl Companion {
 
     fn survey(&self, has_ended: bool) -> Survey {
         let survey = Survey::of(&self.folder);
-        for path in &survey.plain {
-            let names = self.names.lock().unwrap_or_else(PoisonError::into_inner);
+        let names = self.names.lock().unwrap_or_else(PoisonError::into_inner);
+        let vacated = self.vacated.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_known = |name: String| names.contains(&name) || vacated.contains(&name);
+        let is_in_the_way = |path: &&PathBuf| self.folder.name_of(path).is_ok_and(is_known);
+        // A copy stops nothing, but the program may have meant to restore it.
+        for path in survey.plain.iter().chain(survey.copies.iter().filter(is_in_the_way)) {
             let replaces = self.folder.name_of(path).is_ok_and(|name| names.contains(&name));
-            let outcome =
-                if self.is_strict && !has_ended { "stopping the application: " } else { "" };
+            let stops = self.is_strict && !has_ended && survey.plain.binary_search(path).is_ok();
+            let outcome = if stops { "stopping the application: " } else { "" };
             self.say(format!("error: {outcome}{}", self.folder.refusal(path, replaces)));
         }
         for link in &survey.exits {

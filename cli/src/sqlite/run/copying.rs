@@ -1,8 +1,8 @@
 //! The size, time and bytes of a database, for a program that treats it as a file.
 //!
 //! Archivers and web servers ask for a file's size, and then read just so many bytes. If the
-//! database had grown meanwhile, they would cut their copy short. So a read gets the snapshot of the
-//! thread's last `stat`, if that was a moment ago.
+//! database had grown meanwhile, they would cut their copy short. So a read gets the snapshot of
+//! the thread's last `stat`, if that was a moment ago.
 
 use std::collections::{HashMap, VecDeque};
 use std::path::Path;
@@ -85,8 +85,9 @@ impl<'c> Copies<'c> {
         answer
     }
 
-    /// A snapshot.
-    pub(super) fn read(&self, asker: &[u8], path: &Path) -> Answer {
+    /// A snapshot. It may not be older if another thread of the asker has committed since its `stat`,
+    /// since the asker may have waited for that.
+    pub(super) fn read(&self, asker: &[u8], path: &Path, may_be_older: bool) -> Answer {
         let Ok(name) = self.folder.name_of(path) else { return Answer::ordinary() };
         let sized = self.take_sized(asker, &name);
         let newest = match self.catalog.files() {
@@ -96,11 +97,14 @@ impl<'c> Copies<'c> {
         };
         let snapshot = match (newest, sized) {
             (Err(error), _) => return Answer::of_error(NOT_READ, &error),
-            (Ok(newest), Some(sized)) if newest.bytes > sized.bytes => sized.snapshot,
+            (Ok(newest), Some(sized)) if newest.bytes > sized.bytes => {
+                sized.snapshot.filter(|_| may_be_older)
+            }
             (Ok(newest), _) => Some(newest),
         };
         let Some(snapshot) = snapshot else {
-            let text = "was not read: it has grown since the program asked for its size. Retry";
+            let text = "was not read: it has grown since the program asked for its size. \
+                        Retry, or use `quorate sqlite export`";
             return Answer::refusal(Errno::EAGAIN, text);
         };
         let warning = snapshot

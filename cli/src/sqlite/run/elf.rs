@@ -26,9 +26,9 @@ const HEADERS_BYTES: u64 = 1 << 16;
 pub(super) fn expect_preloadable(program: &OsStr) -> Result<(), Failure> {
     let Some(why) = find(program).and_then(|path| hindrance(&path)) else { return Ok(()) };
     Err(Failure::new(format!(
-        "{program:?} {why}, so its SQLite databases cannot be replicated. Use a build with the shared \
-         libsqlite3, or start it without this command. If it is only a launcher, have it start \
-         `quorate sqlite run`"
+        "{program:?} {why}, so its SQLite databases cannot be replicated. Use a build with the \
+         shared libsqlite3, or start it without this command. If it is only a launcher, have it \
+         start `quorate sqlite run`"
     )))
 }
 

@@ -1,5 +1,6 @@
 //! What happens when the program deletes or renames a database.
 
+use std::collections::VecDeque;
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -9,6 +10,8 @@ use quorate_sqlite::{Deleted, Error, Files, Folder};
 
 use super::catalog::Catalog;
 use super::service::Answer;
+
+const VACATED_MAX: usize = 1000;
 
 const NOT_DELETED: &str = "was not deleted";
 const NOT_RENAMED: &str = "was not renamed or replaced";
@@ -21,6 +24,9 @@ pub(super) struct Moves<'c> {
     pub(super) timeout: Duration,
     /// Held while the placeholders are updated, which must not bring back one that has just gone.
     pub(super) turn: &'c Mutex<()>,
+    /// The names that the program has last deleted or renamed. A copy that appears under one was
+    /// meant to replace the database, as by `tar -x`.
+    pub(super) vacated: &'c Mutex<VecDeque<String>>,
 }
 
 impl Moves<'_> {
@@ -56,7 +62,12 @@ impl Moves<'_> {
     }
 
     pub(super) fn rename_directory(&self, path: &Path) -> Answer {
-        let names = self.catalog.names().unwrap_or_default();
+        let names = match self.catalog.names() {
+            Ok(names) => names,
+            Err(why) => {
+                return Answer::refusal(Errno::EPERM, format!("was not renamed: {}", why.message));
+            }
+        };
         let mut paths = names.iter().filter_map(|name| self.folder.path_of(name));
         if !paths.any(|inner| inner.starts_with(path)) {
             return Answer::ordinary();
@@ -85,13 +96,19 @@ impl Moves<'_> {
             return Answer::refusal(Errno::EPERM, format!("{outcome}: {why}"));
         }
         let _turn = self.turn.lock().unwrap_or_else(PoisonError::into_inner);
-        match self.catalog.files() {
+        let answer = match self.catalog.files() {
             Ok(Some(files)) => {
                 act(&files, &name).unwrap_or_else(|it| Answer::of_error(outcome, &it))
             }
             Ok(None) => Answer::ordinary(),
             Err(failure) => Answer::failed(outcome, &failure),
+        };
+        if answer.code.is_none() {
+            let mut vacated = self.vacated.lock().unwrap_or_else(PoisonError::into_inner);
+            vacated.push_front(name);
+            vacated.truncate(VACATED_MAX);
         }
+        answer
     }
 
     fn note(&self, what: &str, deleted: &Deleted) -> Answer {

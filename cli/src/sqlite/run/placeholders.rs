@@ -21,7 +21,7 @@ const RETIRED: &str = ".before-quorate";
 pub(super) struct Survey {
     placeholders: Vec<(PathBuf, fs::Metadata)>,
     /// The snapshots that programs have copied here.
-    copies: Vec<PathBuf>,
+    pub(super) copies: Vec<PathBuf>,
     pub(super) plain: Vec<PathBuf>,
     /// The symbolic links that lead to a folder or a plain database outside.
     pub(super) exits: Vec<PathBuf>,

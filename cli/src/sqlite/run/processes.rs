@@ -17,7 +17,7 @@ pub(super) fn is_running(process: u32) -> bool {
     parent_of(process).is_some()
 }
 
-/// Stops the first process, its descendants, and the orphans that have `token` in their environment.
+/// Stops the first process, its descendants, and the orphans with `token` in their environment.
 pub(super) fn stop(first: u32, token: &str) {
     let mut all = BTreeSet::from([first]);
     add_relatives(&mut all, token);

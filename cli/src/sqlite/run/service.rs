@@ -22,6 +22,7 @@ use quorate_sqlite::{Error, Snapshot};
 use super::copying::Copies;
 use super::moving::Moves;
 use crate::failure::Failure;
+use crate::output;
 
 /// Two paths and some words.
 const REQUEST_BYTES_MAX: u64 = 10_000;
@@ -143,7 +144,8 @@ impl Service<'_> {
         let answer = match verb {
             b"look" => self.copies.look(path),
             b"size" => self.copies.size(asker, path),
-            b"read" => self.copies.read(asker, path),
+            b"read" => self.copies.read(asker, path, true),
+            b"read newest" => self.copies.read(asker, path, false),
             b"delete" => self.moves.delete(path),
             b"rename" => self.moves.rename(path, other, true),
             b"rename anew" => self.moves.rename(path, other, false),
@@ -154,6 +156,9 @@ impl Service<'_> {
                 "was not used: Quorate was upgraded. Restart the application",
             ),
         };
-        answer.send(&mut stream)
+        // The program may have been killed while its deletion went on.
+        let news = (answer.code.is_none() && answer.snapshot.is_none() && !answer.text.is_empty())
+            .then(|| format!("quorate: {} {}", path.display(), answer.text));
+        answer.send(&mut stream).inspect_err(|_| news.iter().for_each(|line| output::note(line)))
     }
 }

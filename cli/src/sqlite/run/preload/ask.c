@@ -7,10 +7,15 @@
 #include <sys/syscall.h>
 #include <sys/un.h>
 
-static __thread uint64_t commits;
+/* The commits of this thread and of this process, and the latter at the thread's last stat. */
+static __thread uint64_t commits, all_commits_seen;
+static uint64_t all_commits;
 
 /* Quorate's library calls this after each commit. */
-EXPORTED void quorate_run_committed(void) { commits++; }
+EXPORTED void quorate_run_committed(void) {
+    commits++;
+    __atomic_fetch_add(&all_commits, 1, __ATOMIC_RELAXED);
+}
 
 /* Names this thread. It changes with each commit of the thread, and with each child that has ended,
  * since a copy must have what those wrote. */
@@ -49,7 +54,7 @@ static int send_word(int socket, const char *word) {
 
 static int receive(int socket, void *into, int64_t bytes) {
     for (ssize_t part; bytes > 0; bytes -= part, into = (char *)into + part) {
-        part = TEMP_FAILURE_RETRY(read(socket, into, bytes));
+        part = TEMP_FAILURE_RETRY(NEXT(read)(socket, into, bytes));
         if (part <= 0) return 0;
     }
     return 1;
@@ -78,16 +83,22 @@ static struct answer converse(int socket, const char *verb, const char *path, co
     }
     shutdown(socket, SHUT_WR);
     struct answer answer;
+    /* If standard error was closed, one of ours may have its number. */
+    int can_say = socket != STDERR_FILENO && into != STDERR_FILENO;
     if (!receive(socket, &answer, sizeof answer) || (uint64_t)answer.text_bytes >= sizeof text ||
         !receive(socket, text, answer.text_bytes)) {
-        say(path, "may or may not have changed: the companion of `quorate sqlite run` has ended");
+        if (can_say)
+            say(path,
+                "may or may not have changed: the companion of `quorate sqlite run` has ended");
         return (struct answer){.code = EIO};
     }
     text[answer.text_bytes] = 0;
-    if (*text) say(path, text);
+    if (*text && can_say) say(path, text);
     if (into >= 0 && !answer.code && !pass_on(socket, into, answer.bytes)) {
-        say(path, "was not read: its snapshot broke off, or does not fit into memory. Retry, or "
-                  "use `quorate sqlite export`");
+        if (can_say)
+            say(path,
+                "was not read: its snapshot broke off, or does not fit into memory. Retry, or "
+                "use `quorate sqlite export`");
         answer.code = EIO;
     }
     return answer;
@@ -95,9 +106,13 @@ static struct answer converse(int socket, const char *verb, const char *path, co
 
 struct answer ask(const char *verb, const char *path, const char *other, int into) {
     struct answer answer = {.code = NO_COMPANION};
+    if (!strcmp(verb, "read") &&
+        __atomic_load_n(&all_commits, __ATOMIC_RELAXED) != all_commits_seen)
+        verb = "read newest";
     int own = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
     if (own < 0) return (struct answer){.code = errno};
     if (connect_to_companion(own)) answer = converse(own, verb, path, other, into);
     NEXT(close)(own);
+    if (!strcmp(verb, "size")) all_commits_seen = __atomic_load_n(&all_commits, __ATOMIC_RELAXED);
     return answer;
 }

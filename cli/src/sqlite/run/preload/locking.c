@@ -7,6 +7,7 @@
  * placeholder, where other processes of this machine meet it.
  */
 #include "preload.h"
+#include <pthread.h>
 
 /* SQLite locks these bytes of a database. */
 #define LOCK_START 0x40000000
@@ -17,36 +18,42 @@
 /* The locked snapshots, each with its open placeholder. A number is the descriptor plus one. */
 static struct {
     int snapshot, placeholder;
-    pid_t process; /* a child of vfork shares this table, and has descriptors of its own */
 } locked[LOCKED_MAX];
-static int has_locked;
 
-static int placeholder_for(int file, const char *path) {
-    for (int at = 0; at < LOCKED_MAX; at++) {
-        if (locked[at].snapshot == file + 1 && locked[at].process == getpid())
-            return locked[at].placeholder - 1;
+/* The process whose descriptors those are, or 0. A child of vfork shares the table, but not them.
+ */
+static pid_t owner;
+
+static void inherit(void) {
+    if (owner) owner = getpid();
+}
+
+__attribute__((constructor)) static void watch_forks(void) { pthread_atfork(NULL, NULL, inherit); }
+
+static int place_of(int file) {
+    for (int at = 0; owner && file >= 0 && at < LOCKED_MAX; at++) {
+        if (locked[at].snapshot == file + 1 && owner == getpid()) return at;
     }
-    int access = NEXT(fcntl)(file, F_GETFL) & O_ACCMODE;
-    int inherits = !(NEXT(fcntl)(file, F_GETFD) & FD_CLOEXEC);
-    int placeholder = NEXT(openat)(AT_FDCWD, path, access | (inherits ? 0 : O_CLOEXEC));
+    return -1;
+}
+
+int keep_beside(int file, int placeholder) {
     if (placeholder < 0) return -1;
-    has_locked = 1;
+    if (!owner) owner = getpid();
     for (int at = 0; at < LOCKED_MAX; at++) {
         if (!__sync_bool_compare_and_swap(&locked[at].snapshot, 0, file + 1)) continue;
         locked[at].placeholder = placeholder + 1;
-        locked[at].process = getpid();
         return placeholder;
     }
     NEXT(close)(placeholder);
-    return refuse(ENOLCK, path, "was not locked: this process has locked 64 databases already");
+    return errno = ENOLCK, -1;
 }
 
 static void before_closing(int file) {
-    for (int at = 0; has_locked && file >= 0 && at < LOCKED_MAX; at++) {
-        if (locked[at].snapshot != file + 1 || locked[at].process != getpid()) continue;
-        NEXT(close)(locked[at].placeholder - 1);
-        __atomic_store_n(&locked[at].snapshot, 0, __ATOMIC_RELEASE);
-    }
+    int at = place_of(file);
+    if (at < 0) return;
+    NEXT(close)(locked[at].placeholder - 1);
+    __atomic_store_n(&locked[at].snapshot, 0, __ATOMIC_RELEASE);
 }
 
 __attribute__((noinline)) static int check_lock(int file, int is_sqlites) {
@@ -59,13 +66,17 @@ __attribute__((noinline)) static int check_lock(int file, int is_sqlites) {
                       "its own VFS, so it cannot be replicated. Use a build with the shared "
                       "libsqlite3, or keep its data outside of --folder");
     }
-    if (opener && opener != getpid()) {
+    errno = before;
+    if (!opener) return file;
+    if (place_of(file) >= 0) return locked[place_of(file)].placeholder - 1;
+    if (opener != getpid()) {
         return refuse(ENOLCK, path,
                       "was not locked: another process has opened it. Lock a file beside the "
                       "database instead");
     }
-    errno = before;
-    return opener ? placeholder_for(file, path) : file;
+    int access = NEXT(fcntl)(file, F_GETFL) & O_ACCMODE;
+    int closes = NEXT(fcntl)(file, F_GETFD) & FD_CLOEXEC ? O_CLOEXEC : 0;
+    return keep_beside(file, NEXT(openat)(AT_FDCWD, path, access | closes));
 }
 
 /* The file that is to get the lock, or -1. */
@@ -83,9 +94,11 @@ STAND_IN(int, fcntl, int file, int command, ...) {
     va_end(arguments);
     int is_lock = command == F_SETLK || command == F_SETLKW || command == F_OFD_SETLK ||
                   command == F_OFD_SETLKW;
-    if (is_lock && lock && file >= 0) {
+    int is_question = command == F_GETLK || command == F_OFD_GETLK;
+    if ((is_lock || is_question) && lock && file >= 0) {
         int is_sqlites = lock->l_start >= LOCK_START && lock->l_start < LOCK_START + LOCK_BYTES;
-        if ((file = lock_target(file, is_sqlites && lock->l_type != F_UNLCK)) < 0) return -1;
+        if ((file = lock_target(file, is_sqlites && is_lock && lock->l_type != F_UNLCK)) < 0)
+            return -1;
     }
     return NEXT(fcntl)(file, command, lock);
 }
@@ -96,12 +109,18 @@ STAND_IN(int, flock, int file, int operation) {
     return NEXT(flock)(file, operation);
 }
 
+STAND_IN(int, lockf, int file, int command, off_t bytes) {
+    if (file >= 0 && (file = lock_target(file, 0)) < 0) return -1;
+    return NEXT(lockf)(file, command, bytes);
+}
+ALSO(lockf64, lockf);
+
 STAND_IN(int, close, int file) {
     before_closing(file);
     return NEXT(close)(file);
 }
 
 STAND_IN(int, fclose, FILE *stream) {
-    if (has_locked) before_closing(fileno(stream));
+    if (owner) before_closing(fileno(stream));
     return NEXT(fclose)(stream);
 }

@@ -59,8 +59,10 @@ static int check_directory(int base, const char *name, char path[PATH_MAX]) {
     int directory = NEXT(openat)(base, name, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     int is_found = directory >= 0 && path_of(directory, path) && strlen(path) < PATH_MAX - 1;
     if (directory >= 0) NEXT(close)(directory);
+    const char *folder = setting("FOLDER");
     int is_inside = is_found && within_folder(strcat(path, "/"));
-    int code = is_inside ? ask("rename directory", path, "", -1).code : 0;
+    int is_above = is_found && folder && !strncmp(folder, path, strlen(path));
+    int code = is_inside || is_above ? ask("rename directory", path, "", -1).code : 0;
     errno = code == EPERM ? code : before;
     return code == EPERM ? -1 : ORDINARY;
 }

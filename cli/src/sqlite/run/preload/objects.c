@@ -60,9 +60,11 @@ static void overwrite(const Object *object, void **slot, void *function) {
 
 /* It spares most calls of dlsym. A module's SQLite stays its own. */
 static int may_have_stand_in(const char *name) {
-    static const char *const parts[] = {"open",  "creat", "close",  "stat",   "truncate", "fcntl",
-                                        "flock", "link",  "rename", "remove", "syscall"};
-    if (strnlen(name, 16) == 16 || !strncmp(name, "sqlite3", 7)) return 0;
+    static const char *const parts[] = {"open",   "read",     "write",  "creat", "close",
+                                        "stat",   "truncate", "fcntl",  "lock",  "link",
+                                        "rename", "remove",   "syscall"};
+    if (strnlen(name, 16) == 16 || !strncmp(name, "pthread", 7) || !strncmp(name, "sqlite3", 7))
+        return 0;
     for (size_t at = 0; at < sizeof parts / sizeof *parts; at++) {
         if (strstr(name, parts[at])) return 1;
     }

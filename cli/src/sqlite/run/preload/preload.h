@@ -4,7 +4,9 @@
  *   objects.c  learns of each library that is loaded, and binds it to the stand-ins
  *   sqlite.c   gives each shared SQLite the VFS
  *   ask.c      asks the companion about a database
- *   reading.c  stat and open, which give a database's size and a snapshot of it
+ *   files.c    recognises placeholders and snapshots
+ *   sizes.c    stat
+ *   reading.c  open, which gives a snapshot, and refuses to overwrite
  *   locking.c  refuses the lock of a SQLite without the VFS
  *   moving.c   delete, rename and link
  *
@@ -43,11 +45,12 @@
 
 /* start.c */
 
+/* clang-format off */
 #define NEXT_FUNCTIONS(F)                                                                          \
-    F(openat)                                                                                      \
-    F(fopen)                                                                                       \
-    F(freopen) F(fclose) F(close) F(fstat) F(fstatat) F(statx) F(truncate) F(ftruncate) F(fcntl)   \
-        F(flock) F(unlinkat) F(remove) F(renameat) F(renameat2) F(linkat)
+    F(openat) F(fopen) F(freopen) F(fclose) F(close) F(read) F(pread) F(write) F(fstat) F(fstatat) \
+    F(statx) F(truncate) F(ftruncate) F(fcntl) F(flock) F(lockf) F(unlinkat) F(remove) F(renameat) \
+    F(renameat2) F(linkat)
+/* clang-format on */
 #define NUMBER(name) NEXT_##name,
 enum { NEXT_FUNCTIONS(NUMBER) NEXT_COUNT };
 
@@ -95,7 +98,8 @@ int is_ours(const void *caller);
 /* As `Answer` in service.rs. */
 struct answer {
     int64_t code; /* an errno; ENOENT if there is no such database */
-    int64_t bytes, seconds, nanoseconds;
+    int64_t bytes;
+    struct timespec time;
     int64_t text_bytes;
 };
 
@@ -108,12 +112,23 @@ struct answer {
 /* Prints the companion's text, and writes the database to `into` unless that is -1. */
 struct answer ask(const char *verb, const char *path, const char *other, int into);
 
-/* reading.c */
+/* files.c */
 
+#define PLACEHOLDER "Quorate replicates this SQLite database.\n"
+#define LINK_BYTES 32
+
+long raw_call(long number, long a, long b, long c, long d, long e, long f);
 int real_stat(int base, const char *name, struct stat *found, int flags);
+int real_fstat(int file, struct stat *found);
+
+/* The path of an open file in /proc. */
+const char *link_of(int file, char link[LINK_BYTES]);
 
 /* The full path of an open file. */
 int path_of(int file, char path[PATH_MAX]);
+
+int may_be_placeholder(const struct stat *found);
+int is_open_placeholder(int file, char path[PATH_MAX]);
 
 /* Also gives the file's full path. `flags` is 0 or AT_SYMLINK_NOFOLLOW. */
 int is_placeholder(int base, const char *name, int flags, char path[PATH_MAX]);
@@ -121,5 +136,17 @@ int is_placeholder(int base, const char *name, int flags, char path[PATH_MAX]);
 /* For a file that stands for a database: its placeholder's path, and the process that opened it. */
 pid_t snapshot_of(int file, char path[PATH_MAX]);
 
+/* An empty snapshot for the placeholder at this full path. */
+int new_snapshot(const char *path);
+
+/* reading.c */
+
+int swap_late(int file);
+
 /* True once, if this thread's last use of a placeholder was a failed attempt to overwrite this. */
 int was_spared(const char *path);
+
+/* locking.c */
+
+/* Keeps a placeholder open, and with it its locks, until `file` is closed. Returns it, or -1. */
+int keep_beside(int file, int placeholder);

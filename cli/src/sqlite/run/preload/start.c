@@ -93,7 +93,7 @@ void say(const char *first, const char *second) {
         }
     }
     line[at++] = '\n';
-    if (write(STDERR_FILENO, line, at) < 0) return; /* there is no other place to tell */
+    if (NEXT(write)(STDERR_FILENO, line, at) < 0) return; /* there is no other place to tell */
 }
 
 int refuse(int code, const char *path, const char *reason) {
