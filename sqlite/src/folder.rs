@@ -34,7 +34,7 @@ const UNUSED: std::ops::Range<usize> = 72..92;
 /// SQLite's `cksumvfs` reserves this much of each page.
 const CHECKSUM_BYTES: u8 = 8;
 
-/// The last writer of a copy of a replicated database. Any SQLite that writes the copy replaces them.
+/// The last writer of a replicated database's copy. Any SQLite that writes the copy replaces it.
 const COPY: &[u8] = b"QRTE";
 
 /// Stands for the slash in the name of a subfolder's file.

@@ -85,8 +85,8 @@ impl<'c> Copies<'c> {
         answer
     }
 
-    /// A snapshot. It may not be older if another thread of the asker has committed since its `stat`,
-    /// since the asker may have waited for that.
+    /// A snapshot. It may not be older if another thread of the asker has committed since its
+    /// `stat`, because the asker may have waited for that.
     pub(super) fn read(&self, asker: &[u8], path: &Path, may_be_older: bool) -> Answer {
         let Ok(name) = self.folder.name_of(path) else { return Answer::ordinary() };
         let sized = self.take_sized(asker, &name);

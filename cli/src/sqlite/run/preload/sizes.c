@@ -1,5 +1,4 @@
-/* stat gives a database's size and time, and shows a snapshot as the file at the database's path.
- */
+/* stat gives a database's size and time, and shows a snapshot as the file at its path. */
 #include "preload.h"
 #include <sys/syscall.h>
 #include <sys/sysmacros.h>
@@ -42,8 +41,9 @@ static int stat_at(int base, const char *name, struct stat *found, int flags, co
 
 static int stat_open(int file, struct stat *found, const void *caller) {
     int code = real_fstat(file, found);
-    if (!code && may_be_placeholder(found) && !is_ours(caller) && swap_late(file) > 0)
-        code = real_fstat(file, found);
+    if (!code && may_be_placeholder(found) && !is_ours(caller)) {
+        code = swap_late(file) < 0 ? -1 : real_fstat(file, found);
+    }
     if (!code && needs_correction(NULL, found, caller)) correct(file, NULL, found);
     return code;
 }
@@ -63,8 +63,7 @@ ALSO(lstat64, lstat);
 ALSO(fstatat64, fstatat);
 ALSO(fstat64, fstat);
 
-/* The same for programs that were built before glibc 2.33. With 64 bits there is only one version.
- */
+/* The same for programs that were built before glibc 2.33. With 64 bits there is one version. */
 #define VERSION int version __attribute__((unused))
 STAND_IN(int, __xstat, VERSION, const char *name, struct stat *found) {
     return stat_at(AT_FDCWD, name, found, 0, CALLER);
