@@ -66,17 +66,11 @@ def sources_of(sdist: Path, checkout: Path = ROOT) -> Iterator[Path]:
     """Unpacks it with the checkout's dates, by which cargo knows what it has compiled already."""
     with tempfile.TemporaryDirectory() as temporary:
         sources = unpack(sdist, Path(temporary))
-        pairs = [(checkout / copy.relative_to(sources), copy) for copy in sources.rglob("*")]
-        for original, copy in pairs:
+        for copy in sources.rglob("*"):
+            original = checkout / copy.relative_to(sources)
             if original.is_dir() or (original.exists() and filecmp.cmp(original, copy, False)):
                 shutil.copystat(original, copy)
-        try:
-            yield sources
-        finally:
-            # An edit made meanwhile is not in this build, so it must not look older than that.
-            for original, _ in pairs:
-                if original.is_file() and original.stat().st_mtime > sdist.stat().st_mtime:
-                    original.touch()
+        yield sources
 
 
 def wheel_name(processor: str) -> str:

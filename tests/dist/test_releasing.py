@@ -151,6 +151,22 @@ def test_only_the_tested_packages_of_this_commit_can_be_published(copy):
     assert "other sources" in copy.python(*check).stderr
 
 
+def test_an_edit_during_a_run_stops_its_seal_and_is_compiled_by_the_next_run(copy):
+    begin = ["-c", "import seal; seal.begin()"]
+    edited, same = copy.folder / "src/lib.rs", copy.folder / "Cargo.toml"
+    copy.succeeds(*begin)
+    copy.edit("src/lib.rs", "$", "more")
+    copy.git("restore", "src/lib.rs")
+    copy.refuses("seal.py", why="changed meanwhile")
+
+    # The wheels are built from a copy, so a build of the old text can be newer than the edit.
+    built = copy.folder / "target/built"
+    built.touch()
+    copy.succeeds(*begin)
+    assert same.stat().st_mtime < built.stat().st_mtime < edited.stat().st_mtime
+    copy.succeeds("seal.py")
+
+
 def pack_without_compiling(copy):
     """Python's files as `dist` leaves them, except that the wheels have only their metadata."""
     out = copy.folder / "target/dist"

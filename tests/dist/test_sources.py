@@ -64,15 +64,12 @@ def test_a_build_of_the_source_distribution_hides_no_edit_from_cargo(tmp_path):
     def redated(folder):
         return {file.name for file in folder.iterdir() if file.stat().st_mtime > 3}
 
-    for name in "same", "early", "late":
+    for name in "same", "edited":
         write(name, "packed", 1)
     sdist = packing.archive(checkout, tmp_path / "sdist")
-    os.utime(sdist, (2, 2))
-    write("early", "edited", 3)
+    write("edited", "other", 3)
     with packing.sources_of(sdist, checkout) as sources:
-        assert redated(sources) == {"early"}
-        write("late", "edited", 3)
-    assert redated(checkout) == {"early", "late"}
+        assert redated(sources) == {"edited"}
 
 
 def test_the_pages_name_the_versions_that_are_built():
