@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import filecmp
+import re
 import shutil
 import sys
 import tempfile
@@ -39,7 +40,7 @@ COMPLETIONS = {
 
 GLIBC_NOTICE = """\
 This program is statically linked with the GNU C Library, under the licence below.
-The library is the package {package} of {system}, which has its sources.
+Its sources are the source package glibc={version} of {system}.
 To link with another one, build the program from Quorate's sources: `cargo install --path cli`.
 
 """
@@ -58,7 +59,8 @@ def sdist(out: Path) -> Path:
 def toolchain(processor: str) -> dict[str, Any]:
     """All packages for a processor are built with these variables, and so share their crates."""
     rust = {"CARGO_TARGET_DIR": CACHE / "native"} if processor == "x86_64" else oldest_rust()
-    return oldest_glibc(processor) | rust
+    # The maintainer's flags may ask for their own processor. This also overrides cargo's files.
+    return oldest_glibc(processor) | rust | {"RUSTFLAGS": ""}
 
 
 @contextmanager
@@ -165,16 +167,20 @@ def static_program(processor: str) -> Path:
     if processor != "x86_64":
         build.append(f"--target={triple(processor)}")
         folder /= triple(processor)
-    # The glibc that goes into the program is the system's, which still gets security fixes.
+    # The glibc that goes into the program is Debian's, which is newer than that of the wheels.
     linker = f"-Clinker={processor}-linux-gnu-gcc"
     call(*build, "--", "-Ctarget-feature=+crt-static", "-Cstrip=symbols", linker, **variables)
     return folder / "shipped/quorate"
 
 
 def glibc_notice(processor: str) -> str:
-    name = "libc6-dev" if processor == "x86_64" else "libc6-dev-arm64-cross"
-    package = " ".join(call("dpkg-query", "--show", name).split())
-    notice = GLIBC_NOTICE.format(package=package, system=freedesktop_os_release()["PRETTY_NAME"])
+    if processor == "x86_64":
+        version = call("dpkg-query", "--show", "--showformat=${source:Version}", "libc6-dev")
+    else:
+        # The source package of this one has only the scripts that build it.
+        used = call("dpkg-query", "--show", "--showformat=${Built-Using}", "libc6-dev-arm64-cross")
+        [version] = re.findall(r"\bglibc \(= (.*?)\)", used)
+    notice = GLIBC_NOTICE.format(version=version, system=freedesktop_os_release()["PRETTY_NAME"])
     return notice + Path("/usr/share/common-licenses/LGPL-2.1").read_text()
 
 

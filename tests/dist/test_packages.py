@@ -76,6 +76,7 @@ def unpacked_command(out, processor, folder):
     headers = call("readelf", "--wide", "--headers", "--dynamic", prefix / "bin/quorate")
     assert ".text" in headers and not re.search(r"INTERP|\(NEEDED\)|\.symtab", headers)
     assert LICENCES <= set(os.listdir(prefix / "share/doc/quorate"))
+    assert re.search(r"glibc=2\.\d+-\d", (prefix / "share/doc/quorate/LICENSE-GLIBC").read_text())
     return prefix
 
 
@@ -83,6 +84,18 @@ def check_page_alignment(program):
     """Linux on aarch64 has pages of 4, 16 or 64 KiB, and loads only what is aligned for its own."""
     segments = re.findall(r"LOAD .* (0x\w+)\n", call("readelf", "--wide", "--segments", program))
     assert segments and all(int(alignment, 16) >= 65536 for alignment in segments)
+
+
+@pytest.mark.parametrize("processor", packing.PROCESSORS)
+def test_the_maintainers_flags_do_not_reach_the_packages(processor, tmp_path, monkeypatch):
+    """With `-Ctarget-cpu=native` the packages would pass here, and crash on older processors."""
+    call("cargo", "init", "--vcs=none", "--name=probe", cwd=tmp_path)
+    (tmp_path / "src/main.rs").write_text('#[cfg(leak)] compile_error!("leak"); fn main() {}')
+    (tmp_path / ".cargo").mkdir()
+    (tmp_path / ".cargo/config.toml").write_text('build.rustflags = ["--cfg=leak"]')
+    monkeypatch.setenv("RUSTFLAGS", "--cfg=leak")
+    variables = packing.toolchain(processor) | {"CARGO_TARGET_DIR": tmp_path}
+    call("cargo", "check", cwd=tmp_path, **variables)
 
 
 @pytest.fixture(scope="module")
@@ -226,6 +239,15 @@ def test_library_builds_the_samples_and_needs_no_newer_glibc(library, tmp_path):
     prefix = unpack(library, tmp_path)
     check_needs_no_newer_glibc(prefix / "lib/libquorate.so")
     call("pytest", "-q", "test_install.py", "test_records.py", cwd=C_TESTS, QUORATE_PREFIX=prefix)
+
+
+def test_library_archive_has_no_push_that_a_linker_may_rewrite(library, tmp_path):
+    """GNU ld 2.40 would make a `call` of it, and the user's program would crash."""
+    archive = unpack(library, tmp_path) / "lib/libquorate.a"
+    code = call("objdump", "--disassemble", "--reloc", "--no-show-raw-insn", archive)
+    assert "<sqlite3_" in code
+    rewritable = re.findall(r"\tpush.*\n.*R_X86_64_GOTPCRELX\s+(.*)", code)
+    assert not rewritable
 
 
 def test_library_runs_an_unchanged_program_and_preloads_no_newer_glibc(library, tmp_path):
