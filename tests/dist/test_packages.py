@@ -241,13 +241,12 @@ def test_library_builds_the_samples_and_needs_no_newer_glibc(library, tmp_path):
     call("pytest", "-q", "test_install.py", "test_records.py", cwd=C_TESTS, QUORATE_PREFIX=prefix)
 
 
-def test_library_archive_has_no_push_that_a_linker_may_rewrite(library, tmp_path):
-    """GNU ld 2.40 would make a `call` of it, and the user's program would crash."""
+def test_library_archive_has_no_instruction_that_a_linker_may_rewrite(library, tmp_path):
+    """GNU ld 2.40 would make a `call` of a `push`, and the user's program would crash."""
     archive = unpack(library, tmp_path) / "lib/libquorate.a"
-    code = call("objdump", "--disassemble", "--reloc", "--no-show-raw-insn", archive)
-    assert "<sqlite3_" in code
-    rewritable = re.findall(r"\tpush.*\n.*R_X86_64_GOTPCRELX\s+(.*)", code)
-    assert not rewritable
+    kinds = set(re.findall(r"R_X86_64_\w+", call("readelf", "--wide", "--relocs", archive)))
+    assert "R_X86_64_GOTPCREL" in kinds
+    assert "R_X86_64_GOTPCRELX" not in kinds
 
 
 def test_library_runs_an_unchanged_program_and_preloads_no_newer_glibc(library, tmp_path):
