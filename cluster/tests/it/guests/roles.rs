@@ -230,12 +230,17 @@ mod slow {
         disks.iter().for_each(|disk| drop(disk.fill()));
         (0..).find(|number| try_add(db, &number.to_string(), 1).is_err());
         let delete = || {
+            // The ballast would take the room that a lagging node is just drawing from its reserve.
+            let has_all = |id| cluster.db(id).visible_index() >= db.visible_index();
+            eventually("all nodes have the last commit", || (0..3).all(has_all));
             disks.iter().for_each(|disk| drop(disk.fill()));
             db.transact(Isolation::Snapshot, |tx| tx.delete(tx.scan("Counter")?.next().unwrap().0))
         };
         let deleted = std::iter::from_fn(|| delete().ok()).count();
         assert!(deleted > 100, "{deleted}");
-        assert!(delete().unwrap_err().to_string().contains("only for operators"));
+        let refusal = delete().unwrap_err().to_string();
+        // The refusal also quotes this node's own report, which may still allow deletes.
+        assert!(refusal.contains("Too few nodes have disk space left"), "{refusal}");
 
         let operator = db.cluster().unwrap();
         operator.revoke(Revoked::User("ann".into())).unwrap();
