@@ -1,4 +1,4 @@
-# From the root of the repository: docker build -f deploy/Dockerfile -t quorate:0.3.0 .
+# From the root of the repository: docker build -f deploy/Dockerfile -t quorate:0.4.0-dev .
 FROM rust:1-bookworm AS build
 WORKDIR /src
 COPY . .

@@ -3,7 +3,7 @@
 name: quorate
 
 x-container: &container
-  image: quorate:0.3.0
+  image: quorate:0.4.0-dev
   pull_policy: never
   read_only: true
   tmpfs: [/tmp]
