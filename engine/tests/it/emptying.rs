@@ -10,7 +10,7 @@ use quorate_engine::{
     Transaction, WriteSet, effort_us,
 };
 use quorate_kit::doubles::Capture;
-use quorate_kit::in_own_process;
+use quorate_kit::in_measured_process;
 use quorate_schema::bytes::Writer;
 use quorate_schema::{Dictionary, Value};
 
@@ -249,7 +249,7 @@ mod slow {
 
     #[test]
     fn emptying_takes_little_memory_and_a_refill_uses_the_old() {
-        in_own_process(|| {
+        in_measured_process(|| {
             let db = open("");
             let fill = || {
                 (0..300).for_each(|at| write(&db, |tx| insert(tx, "A", at * 1000..(at + 1) * 1000)))

@@ -8,7 +8,7 @@ use nix::sys::resource::{Resource, setrlimit};
 use quorate_engine::{
     Access, CommitError, Database, DatabaseParams, Error, Isolation, Transaction,
 };
-use quorate_kit::in_own_process;
+use quorate_kit::{in_measured_process, in_own_process};
 use quorate_schema::{Dictionary, Value};
 
 const DDL: &str =
@@ -105,7 +105,7 @@ fn thin_out(tx: &Transaction<'_>, step: u64) -> Result<(), Error> {
 
 #[test]
 fn deletes_take_next_to_no_memory_before_their_commit() {
-    in_own_process(|| {
+    in_measured_process(|| {
         let db = open(64 * MIB, false);
         load(&db, 100_000, 0);
         let before = status("RssAnon:");
@@ -121,7 +121,7 @@ fn deletes_take_next_to_no_memory_before_their_commit() {
 
 #[test]
 fn a_database_that_shrinks_gives_its_memory_back_once_no_reader_needs_it() {
-    in_own_process(|| {
+    in_measured_process(|| {
         let (db, empty) = (open(256 * MIB, false), status("RssAnon:"));
         let taken = || status("RssAnon:").saturating_sub(empty);
         let are_whole = |tx: &Transaction<'_>| {

@@ -13,7 +13,7 @@
 //! | [`Relay`] | a TCP link that can be cut, frozen or filtered | |
 //! | [`command`] | runs a program to its end | |
 //! | [`process`] | drives a running program line by line, and kills it at the end | |
-//! | [`in_own_process`] | for a test that changes its whole process | |
+//! | [`in_own_process`], [`in_measured_process`] | for a test of its whole process | |
 //! | [`Trouble`] | the error that ends a run of real processes | |
 //! | [`sigpipe`] | lets SIGPIPE end a process, as it ends a C program | |
 //! | [`mount`] | a second disk, for root | |
@@ -59,7 +59,7 @@ mod wait;
 pub use clock::Clock;
 #[cfg(feature = "log")]
 pub use log::Log;
-pub use own_process::in_own_process;
+pub use own_process::{in_measured_process, in_own_process};
 pub use ports::{free_addresses, free_ports};
 pub use random::Random;
 pub use relay::{Direction, Relay};
