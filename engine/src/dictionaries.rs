@@ -49,6 +49,8 @@ pub(crate) struct Known {
     pub(crate) indexes: Box<[Indexed]>,
     /// By the id of the class.
     pub(crate) classes: Box<[KnownClass]>,
+    /// The dictionary without its key suffixes, once an older guest has needed it.
+    plain: OnceLock<Box<Dictionary>>,
     /// The ids of later dictionaries by the next bits of their digests; 0 for none.
     links: [AtomicU32; LINKS],
 }
@@ -79,7 +81,18 @@ impl Known {
             "the ids of indexes are not their positions"
         );
         let classes = dictionary.classes().iter().map(KnownClass::new).collect();
-        Known { dictionary, digest, indexes, classes, links: Default::default() }
+        Known {
+            dictionary,
+            digest,
+            indexes,
+            classes,
+            plain: OnceLock::new(),
+            links: Default::default(),
+        }
+    }
+
+    pub(crate) fn without_key_suffixes(&self) -> &Dictionary {
+        self.plain.get_or_init(|| Box::new(self.dictionary.without_key_suffixes()))
     }
 }
 

@@ -87,7 +87,11 @@ impl Difference {
     }
 
     /// Appends the entries that only one of two ordered lists has.
-    fn extend(&mut self, old: impl Iterator<Item = Entry>, new: impl Iterator<Item = Entry>) {
+    pub(crate) fn extend(
+        &mut self,
+        old: impl Iterator<Item = Entry>,
+        new: impl Iterator<Item = Entry>,
+    ) {
         let mut new = new.peekable();
         for old in old {
             self.gained.extend(std::iter::from_fn(|| new.next_if(|it| order(it, &old).is_lt())));

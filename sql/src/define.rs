@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use quorate::schema::{FieldDef, FieldId, Type};
-use quorate::{Dictionary, EvolveError, Index, Isolation, SchemaChangeError, Value};
+use quorate::{Dictionary, EvolveError, Index, Isolation, SchemaChangeError, StorageState, Value};
 
 use crate::change::OwnedRow;
 use crate::convert::misfit;
@@ -36,6 +36,14 @@ pub(crate) fn can_get_suffix(table: &Table, index: usize) -> bool {
     !table.is_internal()
         && dictionary.key_suffix(index).is_none()
         && key_field(table).is_some_and(|key| dictionary.suffix_refusal(index, key).is_none())
+}
+
+/// The warning for a schema's first `decimal` or `uuid`.
+pub(crate) fn of_older_releases(from: &Dictionary, to: &Dictionary) -> Option<&'static str> {
+    (to.has_text_types() && !from.has_text_types()).then_some(
+        "releases before 0.3 cannot read a database with a decimal or uuid column. If you still \
+         run their guests, commands or backups, upgrade those",
+    )
 }
 
 fn key_field(table: &Table) -> Option<FieldId> {
@@ -85,8 +93,13 @@ impl Session {
             let Some(edit) = edit_of(self, from)? else { return Ok(false) };
             self.expect_no_snapshot()?;
             let made = self.explicit.is_some().then(|| Made::by(&edit)).transpose()?;
-            match self.commit_edit(from, &edit.apply(from)?, &edit.step) {
+            let to = edit.apply(from)?;
+            match self.commit_edit(from, &to, &edit.step) {
                 Ok(index) => {
+                    if let Some(warning) = of_older_releases(from, &to).filter(|_| self.is_shared())
+                    {
+                        self.warn(warning);
+                    }
                     if let Some(explicit) = &mut self.explicit {
                         explicit.made.extend(made);
                     }
@@ -102,7 +115,13 @@ impl Session {
         Err(SchemaChangeError::Stale.into())
     }
 
-    /// A new index goes without its suffix while a node or guest may be unable to read the first.
+    /// False if only this process can ever see the data, which no other release can meet then.
+    fn is_shared(&self) -> bool {
+        let database = &self.database;
+        !database.is_private() || database.health().storage != StorageState::Memory
+    }
+
+    /// A new index goes without its suffix while the first one would shut out a node or guest.
     fn commit_edit(
         &mut self,
         from: &Dictionary,

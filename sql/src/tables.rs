@@ -297,7 +297,8 @@ pub fn plan_schema(data: &Dictionary, schema: &Dictionary) -> (SchemaPlan, Vec<S
             names.join(", ")
         )
     });
-    (plan, other_name.into_iter().chain(kept).collect())
+    let older = crate::define::of_older_releases(data, schema).filter(|_| plan.has_changes());
+    (plan, other_name.into_iter().chain(kept).chain(older.map(str::to_owned)).collect())
 }
 
 impl Table {

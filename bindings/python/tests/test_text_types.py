@@ -143,3 +143,16 @@ def test_import_export_dump_and_generated_classes_agree(tmp_path: Path) -> None:
 with quorate.open("d", s.SCHEMA) as db:
     print(repr(db.run(lambda tx: tx.table(s.Bill).insert(s.Bill(id=uuid.uuid4()))).total))"""
     assert run_python("-c", program, cwd=tmp_path).stdout == "Decimal('0.00')\n"
+
+
+def test_the_first_such_column_of_stored_data_warns_of_older_releases(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    with quorate.open("d", "declare database d;", folder=tmp_path) as db:
+        with pytest.warns(RuntimeWarning, match="releases before 0.3 cannot read"):
+            db.sql("CREATE TABLE first (id UUID_TEXT)")
+        db.sql("CREATE TABLE second (total DECIMAL_TEXT)")
+        assert db.sql("SELECT count(*) FROM first, second").scalar() == 0
+    with quorate.open("d", "declare database d;") as db:
+        db.apply_schema("declare database d; class Price { decimal total; };")
+    assert caplog.text.count("releases before 0.3 cannot read") == 1

@@ -1,7 +1,11 @@
 //! The flags by which an application says in its handshake what its release can do.
 //!
-//! A new capability takes a free bit, and a released bit never changes its meaning. This module
-//! decides nothing: `replica::peers` draws the conclusions.
+//! Up to 0.3 each feature took a bit. Since then a release adds one *level*, which stands for all
+//! that is new in it. Only whole releases meet each other, so more bits would describe peers that
+//! do not exist, and that no test tries. A level is the next free bit from 33 on, and a release
+//! also sets those of the earlier levels. A released bit never changes its meaning.
+//!
+//! This module decides nothing: `replica::peers` draws the conclusions.
 
 /// Capability: the application reads compressed messages. A peer without it is never sent one.
 pub const READS_COMPRESSED: u64 = 1;
@@ -109,7 +113,8 @@ pub const READS_PAIRS: u64 = 1 << 49;
 pub const READS_EMPTYINGS: u64 = 1 << 52;
 
 /// Capability: the application reads indexes that end with the record's key (`then id`), `uuid` and
-/// `decimal`. No node or guest without it is admitted while the cluster's schema has any.
+/// `decimal`. No node without it is admitted while the cluster's schema has any. A guest without it
+/// is refused for those types, and gets the indexes without their ends.
 pub const READS_KEY_SUFFIXES: u64 = 1 << 57;
 
 /// In a guest's hello and in its welcome: the application knows current reads by the node's lease.
@@ -122,6 +127,11 @@ pub const TELLS_PROGRESS: u64 = 1 << 61;
 /// Capability: the application takes over a tentative claim at its pair's arbiter, and reads the
 /// request to take a node's vote before its certificate is revoked.
 pub const READS_TENTATIVE_CLAIMS: u64 = 1 << 62;
+
+/// The level of release 0.4:
+///
+/// - As a node, the application serves guests without [`READS_KEY_SUFFIXES`] under any index.
+pub const LEVEL_0_4: u64 = 1 << 33;
 
 /// The capabilities that this application has as a node and as an operator.
 pub const READS: u64 = READS_COMPRESSED
@@ -147,4 +157,5 @@ pub const READS: u64 = READS_COMPRESSED
     | READS_SCHEMA_FEATURES
     | READS_TENTATIVE_CLAIMS
     | TELLS_PROGRESS
-    | READS_WORKING;
+    | READS_WORKING
+    | LEVEL_0_4;

@@ -87,6 +87,10 @@ pub enum ReplicaBug {
     RestoredArbiterTrusted,
     /// Read leases are granted although a node's release does not know them.
     LeaseBesideOlderNode,
+    /// An index gets a key suffix although a node's release cannot read that.
+    SuffixBesideOlderNode,
+    /// A claim is tentative although the peer's release cannot read that.
+    TentativeClaimBesideOlderNode,
 }
 
 /// Faults that a test can plant in a node's storage.

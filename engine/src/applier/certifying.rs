@@ -7,6 +7,7 @@ use quorate_schema::bytes::{Malformed, Reader};
 
 use super::Applier;
 use crate::certify::Request;
+use crate::guest::Schemas;
 use crate::outcome::FENCES_MAX;
 use crate::released_texts::OLDER_NODE;
 use crate::write_set::WriteSet;
@@ -172,6 +173,31 @@ impl Applier {
     /// The error with which the guest's commit ends.
     pub fn try_out(&self, submission: &[u8]) -> Result<Submission, CommitError> {
         self.try_out_without(submission, &[])
+    }
+
+    /// The submission of a guest whose tap [leaves out](crate::Tap::leave_out_key_suffixes) the key
+    /// suffixes, in the form that [`Applier::try_out`] takes. That also refuses one which cannot be
+    /// converted. Commits wait meanwhile.
+    #[doc(hidden)]
+    pub fn add_key_suffixes(&self, encoded: Arc<[u8]>) -> Arc<[u8]> {
+        let shared = &self.database.shared;
+        let known = shared.dictionaries.applied();
+        if !known.dictionary.has_key_suffixes() {
+            return encoded;
+        }
+        let schemas = Schemas { suffixed: &known.dictionary, plain: known.without_key_suffixes() };
+        let convert = || {
+            let submission = Submission::decode(&mut Reader::new(&encoded), schemas.plain).ok()?;
+            let write_set = WriteSet::decode(&submission.write_set, schemas.plain).ok()?;
+            // The guest's image may be newer than the published state.
+            let converted = shared.keep_writer(&submission.write_set, |writer| {
+                let is_same_schema = Arc::ptr_eq(&known.dictionary, self.dictionary());
+                is_same_schema.then(|| schemas.for_node(&write_set, writer.replicated_tables()))?
+            })?;
+            drop(write_set);
+            Some(Submission { write_set: converted, ..submission }.encoded())
+        };
+        convert().unwrap_or(encoded)
     }
 
     /// As [`Applier::try_out`], and refuses a submission that writes one of the `closed` classes.

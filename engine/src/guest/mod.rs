@@ -9,8 +9,11 @@
 //!
 //! A guest with chosen classes has the whole dictionary, so that numbers of classes and indexes
 //! are those of the node. Its other tables are empty, and transactions refuse to use them.
+//!
+//! A guest of a release before 0.3 has the dictionary without its key suffixes: see `suffixes`.
 
 mod part;
+mod suffixes;
 mod tap;
 
 use std::sync::OnceLock;
@@ -18,6 +21,7 @@ use std::sync::OnceLock;
 use quorate_schema::ClassDef;
 
 pub(crate) use part::byte_delta;
+pub(crate) use suffixes::Schemas;
 pub(crate) use tap::{SwitchedClass, Taps};
 pub use tap::{Tap, TapEnd, Tapped};
 

@@ -10,7 +10,7 @@ use std::sync::{Arc, Weak};
 use quorate_forks::locks::Mutex;
 use quorate_schema::{ClassId, Dictionary};
 
-use super::part;
+use super::{Schemas, part};
 use crate::store::Given;
 use crate::{ImageStream, Index};
 
@@ -25,6 +25,8 @@ const COMMIT_OVERHEAD_BYTES: usize = 96;
 pub struct Tap {
     pipe: Arc<Pipe>,
     dictionary: Arc<Dictionary>,
+    /// The dictionary without its key suffixes, if the reader cannot read those.
+    plain: Option<Arc<Dictionary>>,
     /// By class id; `None` for all classes.
     chosen: Option<Vec<bool>>,
     is_image_read: bool,
@@ -121,7 +123,19 @@ impl Commit {
 impl Tap {
     /// The dictionary of the image, or of the last schema change that was taken.
     pub fn dictionary(&self) -> &Arc<Dictionary> {
-        &self.dictionary
+        self.plain.as_ref().unwrap_or(&self.dictionary)
+    }
+
+    /// Gives the reader the dictionary without its key suffixes, and an image and write sets that
+    /// fit it. Call it before anything is taken. A write set that empties a class does not fit, so
+    /// begin again with a new tap then. No release reads emptyings and no suffixes.
+    #[doc(hidden)]
+    pub fn leave_out_key_suffixes(&mut self) {
+        let plain = Arc::new(self.dictionary.without_key_suffixes());
+        if let Some(image) = &mut *self.pipe.image.lock() {
+            image.leave_out_key_suffixes(&plain);
+        }
+        self.plain = Some(plain);
     }
 
     /// The log index and the state hash of the image; `None` once it is read or taken back.
@@ -193,7 +207,12 @@ impl Tap {
         let (write_set, given) = match &commit.content {
             Content::Writes { write_set, given } => (write_set, given),
             Content::SchemaChange { dictionary, classes } => {
+                let before = self.plain.as_ref().map(|plain| plain.to_kept_ddl());
                 self.switch_schema(dictionary, classes);
+                // An index that only gets a suffix is no change for this reader.
+                if before.is_some_and(|before| before == self.dictionary().to_kept_ddl()) {
+                    return Tapped::Reached(commit.index);
+                }
                 return Tapped::SchemaChanged(commit.index);
             }
         };
@@ -201,7 +220,11 @@ impl Tap {
             None => Some(Arc::clone(write_set)),
             Some(chosen) => part::of(&self.dictionary, write_set, given, chosen),
         };
-        write_set.map_or(Tapped::Reached(commit.index), |set| Tapped::Commit(commit.index, set))
+        let Some(mut write_set) = write_set else { return Tapped::Reached(commit.index) };
+        if let Some(plain) = self.plain.as_ref().filter(|_| self.dictionary.has_key_suffixes()) {
+            write_set = Schemas { suffixed: &self.dictionary, plain }.for_guest(write_set);
+        }
+        Tapped::Commit(commit.index, write_set)
     }
 
     /// The choice follows the records.
@@ -209,6 +232,9 @@ impl Tap {
         if let Some(chosen) = &mut self.chosen {
             let was_chosen = |old: ClassId| chosen[old.0 as usize];
             *chosen = classes.iter().map(|class| class.origin.is_some_and(was_chosen)).collect();
+        }
+        if let Some(plain) = &mut self.plain {
+            *plain = Arc::new(dictionary.without_key_suffixes());
         }
         self.dictionary = Arc::clone(dictionary);
         self.switched = Arc::clone(classes);
@@ -257,7 +283,15 @@ impl Taps {
         let pipe = Arc::new(Pipe { image: Mutex::new(Some(image)), queue, limit_bytes, wake });
         pipes.retain(|pipe| pipe.strong_count() > 0);
         pipes.push(Arc::downgrade(&pipe));
-        Tap { pipe, dictionary, chosen: None, is_image_read: false, told, switched: Arc::default() }
+        Tap {
+            pipe,
+            dictionary,
+            plain: None,
+            chosen: None,
+            is_image_read: false,
+            told,
+            switched: Arc::default(),
+        }
     }
 
     /// A write set was applied.

@@ -34,6 +34,7 @@ mod builder;
 mod class;
 mod evolution;
 mod piece;
+mod regrouped;
 mod stream;
 mod whole;
 

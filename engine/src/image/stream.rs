@@ -12,6 +12,7 @@ use quorate_schema::{ClassId, Dictionary};
 
 use super::class::Sums;
 use super::piece::{FRAME_BYTES, Row};
+use super::regrouped::Regrouped;
 use super::{MAGIC, SMALL_OBJECTS, VERSION, id_bytes, ordered, replicated};
 use crate::certify::{Generation, History};
 use crate::digest::{free_digest, record_digest};
@@ -37,7 +38,9 @@ pub struct ImageStream {
     section: Section,
     /// By class id, if the image shows other classes as empty.
     chosen: Option<Vec<bool>>,
-    /// With chosen classes: the sums of the written data, as the version's sums cover all classes.
+    /// The version's own dictionary, if the image leaves out its key suffixes.
+    suffixed: Option<Arc<Dictionary>>,
+    /// The sums of the written data, if they differ from the version's.
     sums: Sums,
 }
 
@@ -49,6 +52,7 @@ enum Section {
     Free { class: ClassId, next: u64 },
     Records { class: ClassId, next: u64 },
     Entries { class: ClassId, position: usize, after: Option<(KeyBytes, u64)> },
+    Regrouped { entries: Arc<Regrouped>, next: usize },
     ExactlyOnce,
     Origin { after: Option<u128> },
     Fates { origin: u128, next: u64 },
@@ -139,6 +143,7 @@ impl ImageStream {
             row,
             section,
             chosen,
+            suffixed: None,
             sums,
         };
         stream.objects = stream.count_objects();
@@ -171,6 +176,20 @@ impl ImageStream {
         );
         self.chosen = Some(chosen);
         self.objects = self.count_objects();
+    }
+
+    /// Writes the image for `plain`, its dictionary without the key suffixes. Call it before the
+    /// first piece.
+    pub(crate) fn leave_out_key_suffixes(&mut self, plain: &Arc<Dictionary>) {
+        assert!(matches!(self.section, Section::Head), "left out in {:?}", self.section);
+        if self.dictionary.has_key_suffixes() {
+            self.suffixed = Some(std::mem::replace(&mut self.dictionary, Arc::clone(plain)));
+        }
+    }
+
+    /// The version's sums cover all classes, and its keys with their suffixes.
+    fn has_own_sums(&self) -> bool {
+        self.chosen.is_some() || self.suffixed.is_some()
     }
 
     fn is_chosen(&self, class: ClassId) -> bool {
@@ -276,6 +295,7 @@ impl ImageStream {
             Section::Entries { class, position, after } => {
                 self.entries(piece, *class, *position, after.clone())
             }
+            Section::Regrouped { entries, next } => self.regrouped(piece, entries, *next),
             Section::ExactlyOnce => self.exactly_once(piece),
             Section::Origin { after } => self.origin(piece, *after),
             Section::Fates { origin, next } => self.fates(piece, *origin, *next),
@@ -348,7 +368,7 @@ impl ImageStream {
         if count == 0 {
             return Step::Full;
         }
-        if self.chosen.is_some() {
+        if self.has_own_sums() {
             for (position, id) in (next..).zip(self.table(class).free_from(next).take(count)) {
                 piece.sums.add(0, free_digest(class, position, id));
             }
@@ -379,7 +399,7 @@ impl ImageStream {
         if count == 0 {
             return Step::Full;
         }
-        if self.chosen.is_some() {
+        if self.has_own_sums() {
             let declared = &self.dictionary.classes()[class.0 as usize];
             for (id, record) in table.records_from(next).take(count) {
                 let bytes = total_bytes(&self.dictionary, declared, record.image);
@@ -408,6 +428,11 @@ impl ImageStream {
         after: Option<(KeyBytes, u64)>,
     ) -> Step {
         let table = self.table(class);
+        if let Some(suffixed) = &self.suffixed
+            && let Some(read) = Regrouped::read(suffixed, &table, (class, position), after.as_ref())
+        {
+            return Step::Done(Section::Regrouped { entries: Arc::new(read), next: 0 });
+        }
         let id_bytes = id_bytes(table.next_id());
         let mut entries = table.ordered(position);
         let mut is_there = match &after {
@@ -437,6 +462,24 @@ impl ImageStream {
         let id = entries.id().expect("some were written");
         let after = Some((KeyBytes::from(entries.key()), id));
         Step::Part(Section::Entries { class, position, after })
+    }
+
+    fn regrouped(&self, piece: &mut Piece, entries: &Arc<Regrouped>, next: usize) -> Step {
+        let Regrouped { class, position, ref ids, ref last } = **entries;
+        let id_bytes = id_bytes(self.table(class).next_id());
+        let put = |to: &mut Writer, id: &u64| to.raw(&id.to_le_bytes()[..id_bytes]);
+        let count = piece.run(ids[next..].iter(), |_| (id_bytes, 1), put);
+        if count == 0 {
+            return Step::Full;
+        }
+        if next + count < ids.len() {
+            let entries = Arc::clone(entries);
+            return Step::Part(Section::Regrouped { entries, next: next + count });
+        }
+        Step::Done(match last {
+            Some(_) => Section::Entries { class, position, after: last.clone() },
+            None => self.index_after(class, Some(position)),
+        })
     }
 
     fn exactly_once(&self, piece: &mut Piece) -> Step {
@@ -575,7 +618,7 @@ impl ImageStream {
             return Step::Full;
         }
         let all = Sums { bytes: self.version.meta.used_bytes, digest: self.version.meta.digest };
-        let sums = if self.chosen.is_some() { piece.sums } else { all };
+        let sums = if self.has_own_sums() { piece.sums } else { all };
         piece.to.u64(sums.bytes);
         piece.to.u128(sums.digest);
         Step::Done(Section::Nothing)

@@ -565,7 +565,12 @@ impl Writer {
 
     /// The growth of the bytes used here by the part of a write set that a guest chose.
     pub(crate) fn byte_delta(&self, dictionary: &Dictionary, part: &WriteSet<'_>) -> i64 {
-        guest::byte_delta(dictionary, self.store.region(REPLICATED).reader(), part)
+        guest::byte_delta(dictionary, self.replicated_tables(), part)
+    }
+
+    /// The replicated classes in the working state.
+    pub(crate) fn replicated_tables(&self) -> quorate_store::Reader<'_> {
+        self.store.region(REPLICATED).reader()
     }
 
     pub(crate) fn skip(&mut self, index: Index) {

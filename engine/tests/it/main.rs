@@ -35,6 +35,7 @@ mod local;
 mod memory;
 mod model;
 mod old_readers;
+mod older_guests;
 mod oversize;
 mod pipelined;
 #[cfg(feature = "planted-bugs")]

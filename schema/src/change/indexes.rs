@@ -82,6 +82,15 @@ impl<'d> IndexPairs<'d> {
 }
 
 impl Dictionary {
+    /// This change of `data`, with the suffixes that its indexes have there. It was made by a guest
+    /// that sees no suffixes, and so means to remove none.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn keeping_suffixes_of(&self, data: &Dictionary) -> Dictionary {
+        let data = data.as_stored();
+        self.clone().with_suffixes_of(&data, &self.in_words_of(&data))
+    }
+
     /// A program's dictionary with the suffixes that its indexes have in `data`. `words` is this
     /// dictionary in the words of the data.
     pub(super) fn with_suffixes_of(mut self, data: &Dictionary, words: &Dictionary) -> Dictionary {

@@ -122,11 +122,15 @@ pub enum Planted {
     RestoredArbiterTrusted,
     /// Read leases are granted although a node's release does not know them.
     LeaseBesideOlderNode,
+    /// An index gets a key suffix although a node's release cannot read that.
+    SuffixBesideOlderNode,
+    /// A claim is tentative although the peer's release cannot read that.
+    TentativeClaimBesideOlderNode,
 }
 
 impl Planted {
     /// All of them, each with the number of seeds within which it must be found.
-    pub const ALL: [(Planted, u64); 59] = [
+    pub const ALL: [(Planted, u64); 61] = [
         (Planted::EarlyCommitWithoutTerm, 2_000),
         (Planted::EarlyCommitWithoutQuorum, 500),
         (Planted::StaleIncarnation, 500),
@@ -186,6 +190,8 @@ impl Planted {
         (Planted::WinnerNeverHeld, 300),
         (Planted::RestoredArbiterTrusted, 300),
         (Planted::LeaseBesideOlderNode, 100),
+        (Planted::SuffixBesideOlderNode, 100),
+        (Planted::TentativeClaimBesideOlderNode, 100),
     ];
 
     /// Whether it shows only where nodes have disks.
@@ -257,12 +263,18 @@ impl Planted {
                 | Planted::CopyOfWinnerLeads
                 | Planted::WinnerNeverHeld
                 | Planted::RestoredArbiterTrusted
+                | Planted::TentativeClaimBesideOlderNode
         )
     }
 
     /// Whether it shows only beside nodes of older releases.
     pub fn needs_upgrades(self) -> bool {
-        matches!(self, Planted::LeaseBesideOlderNode)
+        matches!(
+            self,
+            Planted::LeaseBesideOlderNode
+                | Planted::SuffixBesideOlderNode
+                | Planted::TentativeClaimBesideOlderNode
+        )
     }
 
     /// The name on the command line.

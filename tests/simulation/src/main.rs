@@ -50,7 +50,7 @@ struct Arguments {
     #[arg(long)]
     pair: bool,
     /// Begin with nodes of older releases, and upgrade them.
-    #[arg(long, conflicts_with_all = ["expiry", "indexes", "pair"])]
+    #[arg(long, conflicts_with_all = ["expiry", "indexes"])]
     upgrades: bool,
     /// Switch this planted bug on.
     #[arg(long, value_parser = |name: &str| Planted::by_name(name).ok_or("no such planted bug"))]

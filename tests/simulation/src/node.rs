@@ -280,6 +280,10 @@ fn plant(mut settings: ReplicaSettings, bug: Option<Planted>) -> ReplicaSettings
         Some(Planted::WinnerNeverHeld) => Some(ReplicaBug::WinnerNeverHeld),
         Some(Planted::RestoredArbiterTrusted) => Some(ReplicaBug::RestoredArbiterTrusted),
         Some(Planted::LeaseBesideOlderNode) => Some(ReplicaBug::LeaseBesideOlderNode),
+        Some(Planted::SuffixBesideOlderNode) => Some(ReplicaBug::SuffixBesideOlderNode),
+        Some(Planted::TentativeClaimBesideOlderNode) => {
+            Some(ReplicaBug::TentativeClaimBesideOlderNode)
+        }
         _ => None,
     };
     settings

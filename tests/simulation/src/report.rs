@@ -143,6 +143,8 @@ pub struct Upgrades {
     pub in_storm: u64,
     /// Nodes that were restarted for their upgrade once the mixed cluster was whole.
     pub in_turn: u64,
+    /// Trials of a pair with an older voter.
+    pub mixed_trials: u64,
     /// Messages to older nodes that were checked.
     pub messages_checked: u64,
     /// Log entries in those.
@@ -391,6 +393,7 @@ impl Report {
         }
         let has_disks = options.disks;
         let minimum = |name: &str| match name {
+            "mixed_pair_trials" if options.pair && options.upgrades => 30,
             name if options.pair => Pairs::minimum(name),
             name if options.upgrades => Upgrades::minimum(name),
             "stored" if has_disks => 10_000,
@@ -562,6 +565,7 @@ impl Upgrades {
         vec![
             ("upgrades_in_storm", &mut self.in_storm),
             ("upgrades_in_turn", &mut self.in_turn),
+            ("mixed_pair_trials", &mut self.mixed_trials),
             ("messages_to_older", &mut self.messages_checked),
             ("entries_to_older", &mut self.entries_checked),
             ("older_forms", &mut self.older_forms),

@@ -8,6 +8,7 @@
 //! | patches | lacks it | lacks it | a whole record does as well |
 //! | schema features of 0.2 | lacks it | lacks it | their first use shuts older nodes out |
 //! | key suffixes | lacks it | lacks it | the same, and SQL can do without |
+//! | the level of 0.4 | lacks it | lacks it | it would refuse older guests after a suffix |
 //! | leases, pairs | is as it was | lacks it until a grant | they must outlast a node's failure |
 //! | emptyings | is as it was | lacks it | single deletes do as well, up to their limit |
 //! | tentative claims | is as it was | lacks it | a claim in one step does as well |

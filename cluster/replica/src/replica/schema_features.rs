@@ -5,10 +5,12 @@
 //! transport admits no older node, so later changes need not wait for anyone.
 //!
 //! **Key suffixes** cannot be read before 0.3, and pass the same gate. SQL adds them unasked, so a
-//! running application's change also spares older guests, and is never held back for a node that
-//! fails later: SQL repeats a refused change without the suffix.
+//! running application's change is never held back for a node that fails later: SQL repeats a
+//! refused change without the suffix. Older guests get the schema without suffixes, except from a
+//! node of 0.3. While the cluster has one, a connected older guest holds the first suffix back.
 //!
-//! **`uuid` and `decimal`** came with 0.3 too, and have the capability of key suffixes.
+//! **`uuid` and `decimal`** came with 0.3 too, and have the capability of key suffixes. They have
+//! no older form, so a connected older guest always holds the first of them back.
 //!
 //! **The default `now`** is read by all releases, but before 0.2.0-2 as a time in 2262. A
 //! field gets it only if no node is known to be that old. Clusters exist that have both such a
@@ -17,12 +19,15 @@
 
 use quorate_consensus::{NodeId, Ticks};
 use quorate_engine::SchemaChangeError;
+use quorate_planted::plant;
 use quorate_schema::{ClassId, Dictionary};
 
 use super::message::{Claim, Standing};
 use super::node::Node;
 use super::{Replica, Stage};
-use crate::capabilities::{READS_DEFAULT_NOW, READS_KEY_SUFFIXES, READS_SCHEMA_FEATURES};
+use crate::capabilities::{
+    LEVEL_0_4, READS_DEFAULT_NOW, READS_KEY_SUFFIXES, READS_SCHEMA_FEATURES,
+};
 use crate::error::ClusterError;
 use crate::logging::warn;
 
@@ -83,6 +88,7 @@ impl SchemaGate {
             self.warn_of_held_change(node, older);
             return false;
         }
+        plant!(node.settings, SuffixBesideOlderNode, return !wanted.has_new_words());
         node.who_may_lack_features(wanted).is_none()
             && !(wanted.needs_0_3() && node.linked_without(READS_KEY_SUFFIXES).is_some())
     }
@@ -168,19 +174,21 @@ impl Node {
     /// from a lost quorum, where a second try would only wait again.
     fn check_features_of_0_3(&self, wanted: &Dictionary) -> Result<(), SchemaChangeError> {
         let adds_types = wanted.has_text_types() && !self.lineage.dictionary.has_text_types();
-        if !self.needs_0_3_first(wanted) {
-            return Ok(());
-        }
+        let is_first = self.needs_0_3_first(wanted);
+        plant!(self.settings, SuffixBesideOlderNode, return Ok(()));
+        let older_node = self.possibly_without(READS_KEY_SUFFIXES).filter(|_| is_first);
+        let ends_older_guests =
+            adds_types || is_first && self.possibly_without(LEVEL_0_4).is_some();
         let need = match adds_types {
             true => "The types uuid and decimal need 0.3 everywhere",
             false => "An index that ends with the table's key needs 0.3 everywhere",
         };
-        let reason = if let Some(id) = self.possibly_without(READS_KEY_SUFFIXES) {
+        let reason = if let Some(id) = older_node {
             format!(
                 "node {id} is unreachable or runs an older release. {need}. Start or upgrade node \
                  {id}"
             )
-        } else if let Some(id) = self.peers.host_of_older_guest {
+        } else if let Some(id) = self.peers.host_of_older_guest.filter(|_| ends_older_guests) {
             format!("a guest of node {id} runs an older release. {need}. Upgrade the guest")
         } else {
             return Ok(());

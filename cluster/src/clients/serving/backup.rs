@@ -4,7 +4,7 @@ use std::io::{self, ErrorKind, Write};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use quorate_durable::{BackupError, backup_giving_way};
+use quorate_durable::{BackupError, backup_of_tap};
 use quorate_forks::Thread;
 use tracing::info;
 
@@ -52,7 +52,8 @@ fn send(host: &Host, line: &mut Line, watch: &mut Watch, mut admitted: Admitted)
     let mut sender = Sender { host, line, watch };
     host.caller.audit("sending a backup");
     sender.send(&FromNode::Admitted(admitted), 0)?;
-    let index = match backup_giving_way(database, None, &mut sender) {
+    let tap = host.fit_tap(host.applier.image_tap());
+    let index = match backup_of_tap(database, tap, None, &mut sender) {
         Ok(info) => info.index,
         Err(BackupError::Write(error)) if error.kind() == ErrorKind::OutOfMemory => {
             sender.send(&FromNode::Unable(GAVE_WAY.to_owned()), 0)?;

@@ -91,7 +91,7 @@ impl Feed {
 
     fn open(&mut self, host: &Host) -> io::Result<FromNode> {
         let waker = host.waker.clone();
-        let tap = host.applier.tap(host.queue_bytes, move || waker.wake_by_ref());
+        let tap = host.fit_tap(host.applier.tap(host.queue_bytes, move || waker.wake_by_ref()));
         // Its next visit is told the reason.
         host.expect_readable(tap.dictionary()).map_err(io::Error::other)?;
         // Such a guest gets a new image after each schema change, so it passes here then too.

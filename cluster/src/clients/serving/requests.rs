@@ -16,8 +16,10 @@ use std::time::{Duration, Instant};
 
 use quorate_engine::{
     Acknowledge, CommitError, CommitOptions, Index, SchemaChangeError, Submission, TransactionId,
+    dictionary_digest,
 };
 use quorate_forks::locks::Mutex;
+use quorate_schema::Dictionary;
 use tracing::info;
 
 use super::checker::Backlog;
@@ -70,6 +72,8 @@ pub(super) struct Requests {
     /// The node's progress when the client was last told of it, and the time then.
     told: (u64, Instant),
     pub(super) departure: Departure,
+    /// False for a guest that has the schema without its key suffixes.
+    pub(super) knows_key_suffixes: bool,
 }
 
 enum Awaited {
@@ -107,6 +111,7 @@ impl Requests {
             ping: None,
             was_denied: false,
             departure: Departure::Disconnected,
+            knows_key_suffixes: true,
         }
     }
 
@@ -335,8 +340,11 @@ impl Requests {
         let applier = self.common.applier.clone();
         let reserved = Arc::clone(&self.reserved);
         let number = self.number;
+        let knows_key_suffixes = self.knows_key_suffixes;
         let since = Instant::now();
         self.common.checker.add(&self.backlog, encoded.len(), move || {
+            let encoded =
+                if knows_key_suffixes { encoded } else { applier.add_key_suffixes(encoded) };
             let tried = applier.try_out_without(&encoded, &[REVOKED_CLASS]);
             options.limit = options.limit.map(|limit| limit.saturating_sub(since.elapsed()));
             match (tried.and_then(|tried| adopt(tried, &reserved, number)), node.reservations()) {
@@ -359,8 +367,11 @@ impl Requests {
         let caller = self.caller.clone();
         let node = Arc::clone(&self.common.node);
         let database = self.common.applier.database().clone();
+        let knows_key_suffixes = self.knows_key_suffixes;
         let work = move || {
             let before = database.dictionary();
+            let change =
+                if knows_key_suffixes { change } else { with_key_suffixes(change, before) };
             let changed = node.change_schema(&database, &change);
             let (from, serial) = (&caller.address, &caller.serial);
             match &changed {
@@ -441,6 +452,21 @@ pub(super) fn commit_options(limit_ms: Option<u64>, everywhere: bool) -> CommitO
         options.acknowledge = Acknowledge::AllLive;
     }
     options
+}
+
+/// The change of a guest that has `data` without its key suffixes, as a change of `data` itself.
+fn with_key_suffixes(mut change: Change, data: &Dictionary) -> Change {
+    if !data.has_key_suffixes() {
+        return change;
+    }
+    if change.from == dictionary_digest(&data.without_key_suffixes()) {
+        change.from = dictionary_digest(data);
+    }
+    // Also if the schema has moved on: the guest may repeat a change that was made.
+    if let Ok(wanted) = Dictionary::parse(&change.ddl) {
+        change.ddl = wanted.keeping_suffixes_of(data).to_ddl();
+    }
+    change
 }
 
 /// Marks a reserved id as used, and returns its low water. `None` if it is not to be had.

@@ -7,7 +7,7 @@ use std::sync::{Arc, Weak};
 use std::task::Waker;
 use std::time::{Duration, Instant};
 
-use quorate_engine::Applier;
+use quorate_engine::{Applier, Tap};
 use quorate_schema::{ClassDef, Dictionary};
 use tracing::info;
 
@@ -59,7 +59,7 @@ pub(super) struct Host {
     pub(super) knows_roles: bool,
     /// Whether it reads the schema features of 0.2.
     knows_schema_features: bool,
-    /// Whether it reads indexes that end with the record's key.
+    /// Whether it reads indexes that end with the record's key, and `uuid` and `decimal`.
     knows_key_suffixes: bool,
     /// Whether it stores the current time for the default `now`.
     pub(super) knows_default_now: bool,
@@ -188,8 +188,9 @@ impl Arriving {
             return Err(io::Error::other("this node cannot serve it"));
         };
         let client = Client::guest(random_client_id(), &host.caller);
-        let requests =
+        let mut requests =
             Requests::new(common, host.caller.clone(), client, number, host.waker.clone());
+        requests.knows_key_suffixes = host.knows_key_suffixes;
         let feed = Feed::new(classes);
         let following = Following { host, feed, requests, heard_at: Instant::now(), line };
         Ok((Stage::Following(Box::new(following)), Next::Again))
@@ -244,14 +245,20 @@ impl Following {
 }
 
 impl Host {
+    /// A new tap, with the schema in the form that the guest's release reads.
+    pub(super) fn fit_tap(&self, mut tap: Tap) -> Tap {
+        if !self.knows_key_suffixes {
+            tap.leave_out_key_suffixes();
+        }
+        tap
+    }
+
     /// Refuses a schema that is too new for the guest's release.
     pub(super) fn expect_readable(&self, dictionary: &Dictionary) -> Result<(), String> {
         let feature = if dictionary.has_new_words() && !self.knows_schema_features {
             "expiry rules or nocase, vector, prefix or spatial indexes"
         } else if dictionary.has_text_types() && !self.knows_key_suffixes {
             "the type uuid or decimal"
-        } else if dictionary.has_key_suffixes() && !self.knows_key_suffixes {
-            "an index that ends with its table's key"
         } else {
             return Ok(());
         };
@@ -342,6 +349,10 @@ fn admit(host: &Host, visit: &Visit, (cluster_id, standing): (Option<u128>, Stan
         classes => classes.clone(),
     };
     let classes = host.readable(dictionary, classes.as_deref());
-    let (name, ddl) = (host.applier.database().name().to_owned(), dictionary.to_kept_ddl());
+    let name = host.applier.database().name().to_owned();
+    let ddl = match host.knows_key_suffixes {
+        true => dictionary.to_kept_ddl(),
+        false => dictionary.without_key_suffixes().to_kept_ddl(),
+    };
     FromNode::Admitted(Admitted { cluster_id, name, ddl, classes, standing })
 }

@@ -1,4 +1,5 @@
-//! A guest that cannot read key suffixes holds the first one back, and is refused after it.
+//! A guest of a release before 0.3 gets the schema without key suffixes, and holds back the first
+//! `decimal`. `cargo xtask released` tries real ones.
 
 use std::net::TcpStream;
 
@@ -24,25 +25,32 @@ fn visit_as_older(address: &str) -> (TcpStream, String) {
     (older, answer)
 }
 
+/// Adds a class at a node.
+fn add(cluster: &Cluster, node: u32, class: &str) -> Result<(), SchemaChangeError> {
+    let from = cluster.db(node).dictionary();
+    cluster.db(node).change_schema(from, &from.including(class).unwrap()).map(drop)
+}
+
 #[test]
-fn an_older_guest_of_any_node_holds_the_first_suffix_back() {
+fn an_older_guest_is_served_beside_a_suffix_and_holds_the_first_decimal_back() {
+    const PRICE: &str = "class Price { decimal amount; };";
     let cluster = Cluster::start(&[1, 1]);
-    let change = |node| {
-        let from = cluster.db(node).dictionary();
-        let to = from.including("class Job { autoid id; int4 state; tree<state> i then id; };");
-        cluster.db(node).change_schema(from, &to.unwrap())
-    };
     let (older, _) = visit_as_older(&cluster.addresses[1]);
     eventually("the other node has heard of it", || {
         let status = cluster.db(0).cluster_status().unwrap();
         status.members[1].health.as_ref().is_some_and(|health| health.guests == 1)
     });
+    add(&cluster, 0, "class Job { autoid id; int4 state; tree<state> i then id; };").unwrap();
+    assert!(cluster.db(0).dictionary().has_key_suffixes());
     for node in [0, 1] {
-        let Err(SchemaChangeError::Unsupported { reason }) = change(node) else { panic!("{node}") };
+        let refusal = add(&cluster, node, PRICE);
+        let Err(SchemaChangeError::Unsupported { reason }) = refusal else { panic!("{node}") };
         assert!(reason.starts_with("a guest of node 1"), "{reason}");
     }
+    let (_, answer) = visit_as_older(&cluster.addresses[0]);
+    assert!(answer.contains("tree<state> i;") && !answer.contains("then id"), "{answer}");
     drop(older);
-    eventually("it has left", || change(0).is_ok());
+    eventually("they have left", || add(&cluster, 0, PRICE).is_ok());
     assert!(visit_as_older(&cluster.addresses[0]).1.contains("Upgrade the guest"));
     cluster.stop();
 }

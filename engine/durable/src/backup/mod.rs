@@ -40,7 +40,7 @@ use thiserror::Error;
 use crate::DurableError;
 
 pub use load::Backup;
-pub use save::{backup, backup_giving_way, backup_since};
+pub use save::{backup, backup_giving_way, backup_of_tap, backup_since};
 
 /// A description of a backup.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 
 use std::io::{self, BufWriter, Write};
 
-use quorate_engine::{Database, Index, Tapped, WriteSet};
+use quorate_engine::{Database, Index, Tap, Tapped, WriteSet};
 use quorate_schema::Dictionary;
 use quorate_schema::bytes::Writer;
 use tracing::warn;
@@ -61,8 +61,19 @@ pub fn backup_giving_way(
     log_writer: Option<&LogWriter>,
     to: impl Write,
 ) -> Result<BackupInfo, BackupError> {
+    backup_of_tap(database, database.applier().image_tap(), log_writer, to)
+}
+
+/// [`backup_giving_way`], of an [image tap](quorate_engine::Applier::image_tap) that the caller has
+/// opened.
+#[doc(hidden)]
+pub fn backup_of_tap(
+    database: &Database,
+    mut tap: Tap,
+    log_writer: Option<&LogWriter>,
+    to: impl Write,
+) -> Result<BackupInfo, BackupError> {
     let gave_way = || io::Error::from(io::ErrorKind::OutOfMemory);
-    let mut tap = database.applier().image_tap();
     sync_log(log_writer);
     let (index, state_hash) = tap.image_state().ok_or_else(gave_way)?;
     let info = BackupInfo { name: database.name().to_owned(), since: None, index, state_hash };

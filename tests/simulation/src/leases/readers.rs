@@ -52,7 +52,7 @@ impl World {
         self.after(wait, Event::Reader { slot, life });
         let process = self.nodes[slot].as_ref().filter(|it| !it.ended && !self.is_paused(slot));
         let Some(process) = process else { return Ok(()) };
-        if self.release_at(slot) < Release::Current {
+        if self.release_at(slot) < Release::Fourth {
             return Ok(()); // older releases have no current reads
         }
         if reports {

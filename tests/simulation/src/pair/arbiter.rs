@@ -134,6 +134,7 @@ impl World {
         if let Some((expected, new)) = &request.swap {
             self.digest.add(&[], expected);
             self.digest.add(&[], new);
+            self.check_readable_record(slot, new)?;
         }
         let mut call = Call { slot, life: self.lives[slot], arbiter, request, has_failed: false };
         let (mut wait, now, is_calm) = (self.time_to_arbiter(), self.now, self.calm);

@@ -13,6 +13,7 @@ use crate::disks::Loss;
 use crate::faults::SILENCE_MS;
 use crate::gray::{Gray, LATE_MS, STALL_MS};
 use crate::node::Process;
+use crate::upgrades::Release;
 use crate::world::{Event, World};
 
 const TRIALS: usize = 3;
@@ -106,9 +107,11 @@ impl World {
         self.start_clients();
         self.run_for(20, 500)?;
         let are_synced = self.mix.is_sync && voters.iter().all(|slot| self.has_disk(*slot));
+        let oldest = self.release_between(voters[0], voters[1]);
+        self.report.upgrades.mixed_trials += u64::from(oldest < Release::Current);
         match self.pair_mut().rng.below(20) {
             17 if !self.mix.harsh => self.pass_slow_entry(voters)?,
-            18..=19 => self.revoke(voters)?,
+            18..=19 if oldest >= Release::Fifth => self.revoke(voters)?,
             0 => self.do_without_arbiter(voters)?,
             1 => self.restore_after_win(voters)?,
             2..=3 => self.meddle(voters)?,
@@ -151,7 +154,10 @@ impl World {
     fn choose_blow(&mut self, [victim, other]: [usize; 2]) -> Blow {
         let mut blows = vec![Blow::Kill, Blow::Restart, Blow::Stop, Blow::Pause];
         blows.extend(OF_LINKS);
-        blows.extend(Gray::ALL.map(Blow::Gray));
+        // Surviving a half-broken machine needs tentative claims and reports of progress.
+        if self.release_between(victim, other) >= Release::Fifth {
+            blows.extend(Gray::ALL.map(Blow::Gray));
+        }
         blows.extend(self.has_disk(other).then_some(Blow::Blackout));
         blows.extend(self.has_disk(victim).then_some(Blow::HungDisk));
         blows.extend((self.has_disk(victim) && self.mix.is_sync).then_some(Blow::FullDisk));

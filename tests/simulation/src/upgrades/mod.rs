@@ -5,14 +5,15 @@
 //! gates and the older forms of messages. It does not run the older code: `soak upgrade` does.
 //!
 //! Some restarts in the storm are upgrades, and the other nodes follow in the calm. No node goes
-//! back, and nodes that are added are current, since nothing is promised otherwise.
+//! back, and nodes that are added are current, since nothing is promised otherwise. A pair
+//! first has its trials while its releases are still mixed.
 
 mod releases;
 
 use quorate_consensus::{Identity, Message, MessageBody};
 use quorate_engine::dictionary_digest;
 use quorate_kit::Random;
-use quorate_replica::replica::{ChangeRequest, Input, PeerMessage, Progress};
+use quorate_replica::replica::{ChangeRequest, Input, PeerMessage, Progress, Record};
 use quorate_schema::Dictionary;
 
 use crate::disks::Loss;
@@ -30,8 +31,11 @@ const TRIED_EACH: u64 = 50;
 /// How long the operator waits for a whole cluster before the next upgrade, ms.
 const PATIENCE_MS: u64 = 5_000;
 
-/// A class that needs 0.2.
-const NEWER_CLASS: &str = "class Folded { string name; tree<name nocase> by_name; list; };";
+/// Classes that need 0.2 and 0.3, with their names.
+const NEWER_CLASSES: [(&str, &str); 2] = [
+    ("Folded", "class Folded { string name; tree<name nocase> by_name; list; };"),
+    ("Queued", "class Queued { autoid id; int4 state; tree<state> by_state then id; };"),
+];
 
 /// The releases of the nodes. They have random numbers of their own.
 pub(crate) struct Upgrades {
@@ -45,13 +49,17 @@ pub(crate) struct Upgrades {
 impl Upgrades {
     /// Chooses the releases, and takes out of the mix what the oldest does not withstand.
     pub(crate) fn of(seed: u64, mix: &mut Mix, options: &Options) -> Option<Self> {
-        use Release::{Current, First, Second, Third};
+        use Release::{Current, Fifth, First, Fourth, Second, Third};
         if !options.upgrades {
             return None;
         }
         let mut rng = seeded(seed.rotate_left(28));
-        let oldest = *rng.pick(&[First, Second, Third, Third]);
-        let choices = [oldest, oldest, Third, Current, Current];
+        let oldest = match options.pair {
+            true => *rng.pick(&[Fourth, Fourth, Fifth]), // earlier releases have no arbiter
+            false => *rng.pick(&[First, Second, Third, Third, Fourth, Fourth, Fifth]),
+        };
+        let between = oldest.max(*rng.pick(&Release::ALL));
+        let choices = [oldest, oldest, between, Current, Current];
         let mut releases: Vec<_> = mix.ranks.iter().map(|_| *rng.pick(&choices)).collect();
         releases[rng.below(mix.ranks.len() as u64) as usize] = oldest;
         if oldest < Third {
@@ -90,6 +98,17 @@ impl World {
             self.report.upgrades.in_storm += u64::from(!self.calm);
             self.upgrade(slot);
         }
+    }
+
+    /// Runs the trials of a pair whose nodes are not all upgraded yet.
+    pub(crate) fn try_mixed_pair(&mut self) -> Result<(), String> {
+        let is_older = |node| self.release_at(node) < Release::Current;
+        if self.pair.is_none() || !(0..self.nodes.len() / 2).any(is_older) {
+            return Ok(());
+        }
+        self.give_up_lost_disks()?;
+        self.become_whole()?;
+        self.try_pair()
     }
 
     /// Upgrades the remaining nodes one by one. A mixed cluster need not become whole first: some
@@ -138,6 +157,17 @@ impl World {
         Err(format!("{to:?} of the release {release:?} cannot read what {slot} sends: {message:?}"))
     }
 
+    /// Checks a record that a node asks its arbiter to store. Both voters must understand it.
+    pub(crate) fn check_readable_record(&self, slot: usize, record: &[u8]) -> Result<(), String> {
+        let voters = self.core_at(slot).and_then(|core| core.config().pair());
+        let (Some(voters), Ok(record)) = (voters, Record::parse(record)) else { return Ok(()) };
+        let needed = Release::of_record(&record);
+        match voters.iter().find(|voter| self.release_at(voter.node.0 as usize) < needed) {
+            Some(older) => Err(format!("{older:?} cannot read what {slot} stores: {record:?}")),
+            None => Ok(()),
+        }
+    }
+
     /// Sometimes a client of a current node tries what needs all nodes to be newer.
     pub(crate) fn try_newer_features(&mut self, slot: usize) -> Result<(), String> {
         let is_due = self.upgrades.as_mut().is_some_and(|it| it.rng.below(TRIED_EACH) == 0);
@@ -147,10 +177,15 @@ impl World {
         }
         let Some(process) = self.nodes[slot].as_ref() else { return Ok(()) };
         let Some(member_list) = process.replica.member_list() else { return Ok(()) };
-        let first =
-            member_list.iter().find(|(id, _)| self.release_at(id.0 as usize) == Release::First);
-        if let Some((id, _)) = first.filter(|_| process.replica.may_send_patches()) {
-            return Err(format!("{slot} would write patches, which node {id} cannot read"));
+        let write_sets = [
+            ("patches", Release::Second, process.replica.may_send_patches()),
+            ("emptyings", Release::Fifth, process.replica.may_send_emptyings()),
+        ];
+        for (what, since, is_allowed) in write_sets {
+            let older = member_list.iter().find(|(id, _)| self.release_at(id.0 as usize) < since);
+            if let Some((id, _)) = older.filter(|_| is_allowed) {
+                return Err(format!("{slot} would write {what}, which node {id} cannot read"));
+            }
         }
         self.ask_for_newer_class(slot)
     }
@@ -165,13 +200,16 @@ impl World {
     }
 
     fn ask_for_newer_class(&mut self, slot: usize) -> Result<(), String> {
-        let Some(process) = &mut self.nodes[slot] else { return Ok(()) };
+        let (Some(process), Some(upgrades)) = (&mut self.nodes[slot], &mut self.upgrades) else {
+            return Ok(());
+        };
+        let (name, class) = *upgrades.rng.pick(&NEWER_CLASSES);
         let from = process.database.dictionary();
         // A program that gains other classes would be refused, as if it had renamed this one.
-        if self.releases.is_some() || from.class_by_name("Folded").is_some() {
+        if self.releases.is_some() || from.class_by_name(name).is_some() {
             return Ok(());
         }
-        let wanted = Dictionary::parse(&(from.to_ddl() + NEWER_CLASS));
+        let wanted = Dictionary::parse(&(from.to_ddl() + class));
         let wanted = wanted.expect("the simulation's own schema");
         let request = ChangeRequest::new(dictionary_digest(from), wanted, None);
         match process.replica.change(process.clock.local(self.now), &request, true) {

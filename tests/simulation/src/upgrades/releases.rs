@@ -4,13 +4,16 @@
 //! or a missing gate would be missing from the check too.
 
 use quorate_consensus::{Body, Config, MessageBody};
-use quorate_replica::replica::{PeerMessage, RefusalReason, Request, Standing};
+use quorate_replica::replica::{PeerMessage, Record, RefusalReason, Request, Standing};
 use quorate_replica::wire::READS;
 use quorate_schema::Dictionary;
 use quorate_schema::bytes::{Malformed, Reader};
 
-/// The last kind of item in a window that the older releases know.
+/// The last kind of item in a window that the first three releases know.
 const KIND_DICTIONARY: u8 = 7;
+
+/// The kinds of items that the fourth release added.
+const KINDS_OF_LEASES: [u8; 2] = [16, 17];
 
 /// A release. Each reads all that the earlier ones do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -21,18 +24,26 @@ pub(crate) enum Release {
     Second,
     /// Commit 7988771f, version 0.2.0.
     Third,
+    /// Commit 05df981c, which is also called 0.2.0. It brought pairs and read leases.
+    Fourth,
+    /// Commit 18f78986, version 0.3.0.
+    Fifth,
     Current,
 }
 
-use Release::{Current, First, Second, Third};
+use Release::{Current, Fifth, First, Fourth, Second, Third};
 
 impl Release {
+    pub(super) const ALL: [Release; 6] = [First, Second, Third, Fourth, Fifth, Current];
+
     /// The capabilities in its handshake.
     pub(crate) fn reads(self) -> u64 {
         match self {
             First => 0x1,
             Second => 0x7f,
             Third => 0x2_877f,
+            Fourth => 0x3_8100_1086_877f,
+            Fifth => 0x7213_8100_1086_877f,
             Current => READS,
         }
     }
@@ -46,10 +57,9 @@ impl Release {
             Submit { request, .. } => Self::of_request(request),
             Refused { reason, .. } => Self::of_refusal(*reason),
             Image(piece) => match &piece.head {
-                Some(head) if !head.holders.is_empty() => Current,
-                Some(head) => {
-                    Self::of_config(&head.config).max(Self::of_schema(&head.lineage.dictionary))
-                }
+                Some(head) => Self::of_config(&head.config)
+                    .max(Self::of_schema(&head.lineage.dictionary))
+                    .max(if head.holders.is_empty() { First } else { Fourth }),
                 None => First,
             },
             Standing(_) | Form(_) | Promised { .. } | Declined { .. } | Join { .. } => First,
@@ -58,7 +68,8 @@ impl Release {
             AskRead { .. } | ReadIndex { .. } | AskApplied { .. } | Applied { .. } => First,
             AskDisk | Disk(_) | Holds { .. } | DiskTrouble(_) => Second,
             Working | Ranks { .. } | Fitness(_) | AskClock { .. } | Clock { .. } => Third,
-            Stay(_) | Diskless | Lease(_) | Pair(_) | Demote { .. } => Current,
+            Stay(_) | Diskless | Lease(_) | Pair(_) => Fourth,
+            Demote { .. } => Fifth,
         }
     }
 
@@ -71,12 +82,17 @@ impl Release {
         }
     }
 
+    /// The oldest release that understands a pair's record. The fourth overlooks a tentative claim.
+    pub(super) fn of_record(record: &Record) -> Self {
+        if record.claimant.is_some() { Fifth } else { Fourth }
+    }
+
     fn of_consensus(body: &MessageBody) -> Self {
         use MessageBody::*;
         match body {
             PreVote { .. } | PreVoteAnswer { .. } | Vote { .. } | VoteAnswer { .. } => First,
             Append { .. } | AppendAnswer { .. } | TimeoutNow => First,
-            QualifiedAnswer { .. } => Current,
+            QualifiedAnswer { .. } => Fourth,
         }
     }
 
@@ -90,7 +106,7 @@ impl Release {
             | Fence(_)
             | Call(_)
             | SchemaChange(_) => First,
-            CheckedChange { .. } => Current,
+            CheckedChange { .. } => Fourth,
         }
     }
 
@@ -100,17 +116,17 @@ impl Release {
             WrongTerm | Conflict | SnapshotTooOld { .. } | SegmentFull { .. } => First,
             Malformed | FencesFull | MemberList(_) | Disputed => First,
             Lost { .. } | Reserved { .. } => Second,
-            Quorum(_) | Queued => Current,
+            Quorum(_) | Queued => Fourth,
         }
     }
 
     fn of_config(config: &Config) -> Self {
-        if config.arbiter.is_some() { Current } else { First }
+        if config.arbiter.is_some() { Fourth } else { First }
     }
 
     fn of_schema(dictionary: &Dictionary) -> Self {
-        if dictionary.has_key_suffixes() {
-            return Current;
+        if dictionary.has_key_suffixes() || dictionary.has_text_types() {
+            return Fifth;
         }
         if dictionary.has_new_words() { Third } else { First }
     }
@@ -124,9 +140,25 @@ impl Release {
                 KIND_DICTIONARY => {
                     Dictionary::parse(item.str()?).map_or(Current, |it| Self::of_schema(&it))
                 }
+                kind if KINDS_OF_LEASES.contains(&kind) => Fourth,
                 _ => Current,
             });
         }
         Ok(oldest)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_release_keeps_all_capabilities_and_from_now_on_adds_one_level() {
+        for pair in Release::ALL.windows(2) {
+            let (before, after) = (pair[0].reads(), pair[1].reads());
+            assert_eq!(before & !after, 0, "{pair:?}");
+            let added = (after & !before).count_ones();
+            assert!(pair[0] < Fifth || added <= 1, "{pair:?}: put new features into one level");
+        }
     }
 }

@@ -72,6 +72,7 @@ impl World {
             return Err(format!("no operator could recover the cluster: {}", self.describe()));
         }
         self.calm_down();
+        self.try_mixed_pair()?;
         self.finish_upgrades()?;
         self.give_up_lost_disks()?;
         self.become_whole()?;

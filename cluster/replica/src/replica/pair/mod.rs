@@ -370,7 +370,9 @@ fn next_content(
     if core.config().sole_voter().is_some() && !awaits_peer(node) {
         return None;
     }
-    if claims && peer(view).is_some_and(|peer| node.peers.knows_tentative_claims(peer.node)) {
+    let is_tentative = peer(view).is_some_and(|peer| node.peers.knows_tentative_claims(peer.node));
+    plant!(node.settings, TentativeClaimBesideOlderNode, is_tentative = true);
+    if claims && is_tentative {
         let claimant = found.claimant.filter(|it| has_marked || *it != node.identity().node);
         return core.tentative_swap_for(&Content { round: found.round, claimant });
     }
