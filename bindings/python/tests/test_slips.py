@@ -126,6 +126,19 @@ def test_a_list_in_place_of_one_value_deletes_nothing(items, condition, value):
     assert items.sql("SELECT count(*) FROM Item").scalar() == 1
 
 
+@pytest.mark.parametrize("sizes", [[[30, 32]], [[30, 32], [1, 1]]])
+def test_lists_in_a_list_of_json_values_find_their_rows_with_a_warning(db, sizes):
+    db.sql("CREATE TABLE shoe (id INTEGER PRIMARY KEY, size JSON)")
+    db.sql("INSERT INTO shoe VALUES (1, ?), (2, ?)", [[30, 32], [34, 36]])
+    marks = ", ".join("?" * len(sizes))
+    with pytest.warns(RuntimeWarning, match="json_each"):
+        assert db.sql(f"SELECT id FROM shoe WHERE size IN ({marks})", sizes).scalar() == 1
+        assert db.sql(f"SELECT id FROM shoe WHERE size NOT IN ({marks})", sizes).scalar() == 2
+        assert db.sql(f"DELETE FROM shoe WHERE size IN ({marks})", sizes).changes == 1
+    with pytest.raises(quorate.Error, match="json_each"):
+        db.sql("SELECT id FROM shoe WHERE id IN (?)", sizes[:1])
+
+
 def test_a_union_keeps_the_values_of_each_part(items):
     items.sql("INSERT INTO Item (name, amount, sold) VALUES ('it', 1, 1)")
     found = items.sql("SELECT sold FROM Item UNION ALL SELECT amount FROM Item")

@@ -422,9 +422,16 @@ impl Typer<'_> {
         }
     }
 
-    /// Notes a parameter that is the only item of `left IN`.
+    /// Notes a parameter that is the only item of `left IN`. Beside text, a list there may be one
+    /// JSON value. If it was meant as many, it equals nothing, so a write that negates the
+    /// comparison would change every row.
     pub(super) fn note_item(&mut self, left: &Expression, parameter: Option<usize>) {
-        self.compared.extend(parameter.zip(compared_with(&left.ty).and(Some(Compared::Item))));
+        let may_change_all = self.is_risky && self.may_negate;
+        let compared = compared_with(&left.ty).map(|with| match with {
+            Compared::Text if !may_change_all => Compared::Text,
+            _ => Compared::Item,
+        });
+        self.compared.extend(parameter.zip(compared));
     }
 
     /// `left MATCH sought`. SQLite does not pass a collation on, so it becomes a mark in the value.

@@ -51,7 +51,8 @@ const INEXACT: &str = "this statement is too complex to calculate exactly with i
 pub enum Compared {
     /// Text, which may be JSON, or a value of an unknown type.
     Text,
-    /// The same, as a pattern, an element or the only item of `IN`.
+    /// The same, as a pattern or an element. Also the only item of `IN`, unless that is compared
+    /// with text in a query, or in a write that negates nothing.
     Item,
     /// A column that takes the text of an IP address.
     Address,
