@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Annotated, Any, Self
-from uuid import uuid4
+from uuid import UUID, uuid4
 
 import pytest
 import quorate
@@ -58,6 +58,43 @@ def test_what_a_validator_would_change_anyway_is_not_stored() -> None:
         assert (user.password, user.logins, user.is_regular) == ("hash(a)", 2, True)
         user.password = "b"
         assert user.password == "hash(b)"
+
+
+def test_the_type_decides_what_is_stored_of_a_validators_own_changes() -> None:
+    class Stage(enum.StrEnum):
+        EVEN, ODD = "even", "odd"
+
+    class Page(BaseModel):
+        title: str
+        version: int = 0
+        history: list[str] = []
+        stamp: datetime = datetime(2020, 1, 1, tzinfo=UTC)
+        tag: UUID = UUID(int=0)
+        stage: Stage = Stage.EVEN
+        text: str | None = "a"
+        secret: SecretStr = SecretStr("a")
+        digest: bytes = b"a"
+
+        @model_validator(mode="after")
+        def advance(self) -> Self:
+            self.version += 1
+            self.history.append(self.title)
+            self.stamp += timedelta(days=1)
+            self.tag = UUID(int=self.tag.int + 1)
+            self.stage = Stage.ODD if self.stage == Stage.EVEN else Stage.EVEN
+            self.text = f"h{self.text}"
+            self.secret = SecretStr(f"h{self.secret.get_secret_value()}")
+            self.digest = b"h" + self.digest
+            return self
+
+    with row_of(Page(title="first")) as page:
+        with pytest.warns(RuntimeWarning) as caught:
+            page.title = "second"
+            page.title = "third"
+        assert (page.version, page.stamp.day, page.tag.int, page.stage) == (3, 4, 3, Stage.ODD)
+        assert page.history == ["first", "second", "third"]
+        assert (page.text, page.secret, page.digest) == ("ha", SecretStr("ha"), b"ha")
+        assert len(caught) == 3
 
 
 def test_a_derived_field_that_is_out_of_date_follows_an_assignment() -> None:

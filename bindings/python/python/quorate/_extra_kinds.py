@@ -32,6 +32,11 @@ def constrained(hint: Any) -> type | None:
     return _CONSTRAINED.get(name_in_pydantic(hint) or "")
 
 
+def is_secret(hint: type) -> bool:
+    """True for text or bytes that pydantic does not show."""
+    return any(name_in_pydantic(base) in ("SecretStr", "SecretBytes") for base in hint.__mro__)
+
+
 def text_of(hint: Any) -> Callable[[Any], Any] | None:
     """How a value becomes text, if calling ``hint`` makes that value of it again."""
     names = {name_in_pydantic(base) for base in getattr(hint, "__mro__", ())}

@@ -2,7 +2,8 @@
 
 A model's validators were written for new objects. On a stored row they may change what the
 assignment has not touched, such as a password that is hashed already. So they run on copies, and
-only what follows from the assignment is stored.
+text and bytes are stored only if they follow from the assignment. Any other field gets the value of
+one run, as a counter or a time stamp needs.
 """
 
 from __future__ import annotations
@@ -13,10 +14,11 @@ import inspect
 import sys
 import warnings
 from collections.abc import Callable
-from types import CodeType, FrameType
-from typing import Any
+from enum import Enum
+from types import CodeType, FrameType, UnionType
+from typing import Any, Union, get_args, get_origin
 
-from . import _times
+from . import _extra_kinds, _times
 from ._classes import cached, is_model, members
 
 _set = object.__setattr__
@@ -84,8 +86,9 @@ def changes(cls: Any, fresh: Callable[[], Any], name: str, value: Any) -> dict[s
     before, after = fresh(), fresh()
     cls.__pydantic_validator__.validate_assignment(after, name, value)
     others = [it for it in members(cls) if it != name and _differ(before, after, it)]
-    untouched = _assigned(fresh(), name, getattr(fresh(), name)) if others else None
-    doubtful = [it for it in others if untouched is None or _differ(before, untouched, it)]
+    texts = [it for it in others if _is_text_or_bytes(members(cls)[it].kind.base)]
+    untouched = _assigned(fresh(), name, getattr(fresh(), name)) if texts else None
+    doubtful = [it for it in texts if untouched is None or _differ(before, untouched, it)]
     again = _assigned(copy.deepcopy(after), name, value) if doubtful else None
     for field in doubtful:
         if again is None or not _differ(after, again, field):
@@ -98,6 +101,15 @@ def changes(cls: Any, fresh: Callable[[], Any], name: str, value: Any) -> dict[s
             others.remove(field)
             _warn_once(cls, field)
     return {field: getattr(after, field) for field in (name, *others)}
+
+
+def _is_text_or_bytes(field_type: Any) -> bool:
+    """An enum of strings is a choice, and no text."""
+    if get_origin(field_type) in (Union, UnionType):
+        return any(map(_is_text_or_bytes, get_args(field_type)))
+    if not isinstance(field_type, type) or issubclass(field_type, Enum):
+        return False
+    return issubclass(field_type, str | bytes | bytearray) or _extra_kinds.is_secret(field_type)
 
 
 def _assigned(record: Any, name: str, value: Any) -> Any:
