@@ -8,8 +8,9 @@ fresh read is awaited on the event loop, and needs no thread::
         tx.Note.insert(text="hello")
 
 A cancelled task returns at once, and what has not begun is dropped. A commit or call that it has
-awaited continues; ``close`` and ``asyncio.run`` wait for that. Any number of event loops may
-use a database, each in a thread of its own.
+awaited continues; ``close`` and ``asyncio.run`` wait for that. If a write is dropped for a task
+that nobody awaits, a warning is logged. Any number of event loops may use a database, each in a
+thread of its own.
 """
 
 from __future__ import annotations

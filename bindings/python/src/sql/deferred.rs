@@ -69,6 +69,19 @@ impl Statement {
         self.interrupter.interrupt();
     }
 
+    /// True if it only reads. It waits for nothing, so it is false if that cannot be told at once.
+    fn is_query(&self, py: Python<'_>) -> bool {
+        let database = self.database.get();
+        let Ok(Ok(token)) = database.try_take(py) else { return false };
+        let shape = database.sessions.lend(|place| {
+            let watched = Watched::at(py, database, place)?;
+            watched.session.set_freshness(Some(Freshness::Local));
+            watched.compile(py, &self.text)
+        });
+        database.give_back(token);
+        shape.is_ok_and(|shape| shape.kind == Kind::Query)
+    }
+
     /// How many of its starts have lost a conflict. A wait for fresh data is no loss.
     fn losses(&self) -> u32 {
         self.losses.load(Ordering::Relaxed)

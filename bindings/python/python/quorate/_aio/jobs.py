@@ -23,6 +23,7 @@ from .._native import Committed, Ticket, Transaction
 from .._results import Result
 from .._statements import Parameters
 from .deadlines import Deadline
+from .dropped import Request
 
 T = TypeVar("T")
 
@@ -36,7 +37,7 @@ _LONG = 0.01
 _EAGER_LOSSES = 8
 
 
-class Job(ABC, Generic[T]):
+class Job(Request, ABC, Generic[T]):
     """One task uses it, and lends it to one thread at a time."""
 
     result: T
@@ -134,6 +135,8 @@ class Run(Job[T]):
         #: True once the body is known to give a coroutine. Nothing is due in a thread then.
         self.is_async = inspect.iscoroutinefunction(body)
         self.is_due = not self.is_async
+        #: True from the end of such a coroutine until its commit has lost.
+        self.is_committing = False
         self._body = body
         self._attempts = attempts
         self._losses = 0
@@ -160,6 +163,7 @@ class Run(Job[T]):
         self.is_due = False
         try:
             self.ticket = self._run_body()
+            self.is_done = self.ticket is None and not self.is_async
         except ConflictError as conflict:
             self.lose(conflict)
         finally:
@@ -183,9 +187,11 @@ class Run(Job[T]):
 
     def succeed(self, outcome: object) -> None:
         self.ticket = None
+        self.is_done = True
 
     def lose(self, conflict: ConflictError) -> None:
         self.ticket = None
+        self.is_committing = False
         self._losses += 1
         if self._losses >= self._attempts:
             raise conflict
@@ -241,10 +247,14 @@ class Sql(Job[Result]):
         self.ticket = None
         self.is_due = not outcome
         if outcome:
+            self.is_done = True
             self.result = Result(*outcome)
 
     def _block(self) -> None:
-        self.result = Result(*self.statement.finish())
+        self.succeed(self.statement.finish())
+
+    def is_write(self) -> bool:
+        return not self.statement.is_query()
 
     def abandon(self) -> None:
         super().abandon()
@@ -281,6 +291,7 @@ class Call(Job[Any]):
         self.ticket = None
         self.is_due = outcome is False
         if not self.is_due:
+            self.is_done = True
             self.result = _procedures.decode(outcome)
 
     def is_wanted(self) -> bool:
@@ -290,7 +301,7 @@ class Call(Job[Any]):
         answer = self.native.call(
             self._procedure, self._arguments, limit=self._time_left(), run_limit=self._run_limit
         )
-        self.result = _procedures.decode(answer)
+        self.succeed(answer)
 
     def _time_left(self) -> float | None:
         return self.deadline.limit() if self._limit is None else self._limit

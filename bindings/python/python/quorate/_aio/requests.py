@@ -21,6 +21,7 @@ from .._errors import BusyError, CommitError, ConflictError, Error, ForkedError,
 from .._loops import Loop, Threads, Unawaited, here
 from .._native import Committed, Ticket, Transaction
 from .deadlines import Deadline, Outage
+from .dropped import Cancellations, Commit, Request
 from .jobs import Job, Run
 from .turns import Turns
 
@@ -59,6 +60,7 @@ class Requests:
         self.outage = Outage()
         self._unawaited = Unawaited()
         self._loops = weakref.WeakKeyDictionary[Loop, tuple[asyncio.Semaphore, Turns]]()
+        self._cancellations = weakref.WeakKeyDictionary[Loop, Cancellations]()
 
     async def native(self) -> _native.Database:
         """A forked child's first call waits for the owner."""
@@ -98,12 +100,12 @@ class Requests:
         try:
             ticket = _native.start_commit(tx, False, everywhere, limit)
             if ticket is None:
-                commit = partial(Transaction.commit, tx, everywhere=everywhere, limit=limit)
-                return await self._unawaited.call(self.waits, commit)
+                return await self._commit_in_thread(tx, everywhere, limit)
             try:
                 committed = await loop.redeem(ticket)
             except asyncio.CancelledError:
-                await self._unawaited.leave(self.waits, ticket.wait)
+                self._note_cancelled(request := Commit())
+                await self._unawaited.leave(self.waits, partial(request.wait, ticket.wait))
                 raise
         except Error:
             await self.give_turn()  # the task may try again at once
@@ -111,14 +113,34 @@ class Requests:
         await self.give_turn()
         return committed
 
+    async def _commit_in_thread(
+        self, tx: Transaction, everywhere: bool, limit: float | None
+    ) -> Committed:
+        request = Commit()
+        commit = partial(Transaction.commit, tx, everywhere=everywhere, limit=limit)
+        try:
+            return await self._unawaited.call(self.waits, partial(request.wait, commit))
+        except asyncio.CancelledError:
+            self._note_cancelled(request)
+            raise
+
+    def _note_cancelled(self, request: Request) -> None:
+        self._cancellations.setdefault(here(), Cancellations()).note(request)
+
     async def run(self, job: Run[T]) -> T:
         await self.finish(job, self.waits)
-        while job.is_async:
-            try:
-                return await self._await_body(job)
-            except ConflictError as conflict:
-                job.lose(conflict)
-            await asyncio.sleep(job.pause())
+        try:
+            while job.is_async:
+                try:
+                    return await self._await_body(job)
+                except ConflictError as conflict:
+                    job.lose(conflict)
+                await asyncio.sleep(job.pause())
+        except asyncio.CancelledError:
+            if not job.is_committing:
+                self._note_cancelled(job)
+                job.end()
+            raise
         return job.result
 
     async def _await_body(self, job: Run[T]) -> T:
@@ -133,6 +155,7 @@ class Requests:
             if isinstance(result, CoroutineType):
                 result = await result
             job.deadline.start += monotonic() - began
+            job.is_committing = True
             return cast(T, result)
 
     async def finish(self, job: Job[Any], threads: Threads) -> None:
@@ -161,13 +184,16 @@ class Requests:
                     else:
                         is_blocking = job.is_due
             if is_blocking:
-                await self._unawaited.call(threads, job.block)
+                await self._unawaited.call(threads, partial(job.finish_with, job.block))
             if place:
                 place.succeed(is_blocking)
         except asyncio.CancelledError:
             job.abandon()
+            self._note_cancelled(job)
             if not is_blocking and job.may_outlive_task():
-                await self._unawaited.leave(threads, job.outlive_task)
+                await self._unawaited.leave(threads, partial(job.finish_with, job.outlive_task))
+            elif not is_blocking:
+                job.end()
             raise
         except Error as error:
             with contextlib.suppress(ForkedError):

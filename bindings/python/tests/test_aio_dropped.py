@@ -1,0 +1,123 @@
+"""A write that is dropped with a cancelled task is reported once, unless somebody notices."""
+
+from __future__ import annotations
+
+import asyncio
+import random
+import re
+import time
+from collections.abc import Awaitable, Callable, Coroutine
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+import pytest
+import quorate
+from kit import LIMIT
+from quorate import aio
+
+SCHEMA = "declare database d; class Kv { int8 k; int8 n; unique tree<k> by_k; };"
+Work = Coroutine[Any, Any, Any]
+
+
+def reported(caplog: pytest.LogCaptureFixture) -> int:
+    counts = re.findall(r"(a|\d+) writes? w\w+ not stored", caplog.text)
+    return sum(1 if it == "a" else int(it) for it in counts)
+
+
+def add(tx: quorate.Transaction) -> None:
+    tx.Kv[0].n += 1
+
+
+def add_slowly(tx: quorate.Transaction) -> None:
+    add(tx)
+    time.sleep(0.001)
+
+
+async def add_later(tx: quorate.Transaction) -> None:
+    await asyncio.sleep(0.001)
+    add(tx)
+
+
+@pytest.mark.parametrize("seed", range(12))
+def test_each_write_at_the_end_of_a_loop_is_stored_or_reported(
+    seed: int, tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    """All add to one record, so they are dropped before they begin and after conflicts."""
+    rng, tasks = random.Random(seed), list[asyncio.Task[Any]]()
+    folder = tmp_path if seed % 2 else None
+    blocking = quorate.open("d", SCHEMA, folder=folder, procedures=[add])
+    blocking.sql("INSERT INTO Kv VALUES (0, 0)")
+    db = aio.Database(blocking)
+    writes: list[Callable[[], Work]] = [
+        lambda: db.run(add_slowly, attempts=10_000),
+        lambda: db.run(add_later, attempts=10_000),
+        lambda: db.sql("UPDATE Kv SET n = n + 1 WHERE k = 0"),
+        lambda: db.sql("UPDATE Kv SET n = n + 1 WHERE k + 1 > 0"),
+        lambda: db.call("add"),
+    ]
+    queries = list[asyncio.Task[Any]]()
+
+    async def main() -> None:
+        for _ in range(50):
+            tasks.append(asyncio.create_task(rng.choice(writes)()))
+            queries.append(asyncio.create_task(db.sql("SELECT sum(n) FROM Kv")))
+        await asyncio.sleep(rng.choice([0, 0.001, 0.005, 0.02]))
+
+    asyncio.run(main())
+    with blocking:
+        stored = blocking.sql("SELECT n FROM Kv").scalar()
+    failed = sum(not task.cancelled() and task.exception() is not None for task in tasks)
+    assert stored + reported(caplog) + failed == len(tasks)
+
+
+async def by_timeout(work: Work) -> None:
+    async with asyncio.timeout(0.01):
+        await work
+
+
+async def by_wait_for(work: Work) -> None:
+    await asyncio.wait_for(work, 0.01)
+
+
+async def cancelled(work: Work) -> asyncio.Task[Any]:
+    task = asyncio.create_task(work)
+    task.add_done_callback({task}.discard)
+    await asyncio.sleep(0.01)
+    task.cancel()
+    return task
+
+
+async def by_await(work: Work) -> None:
+    await (await cancelled(work))
+
+
+async def by_gather(work: Work) -> None:
+    await asyncio.gather(await cancelled(work), return_exceptions=True)
+
+
+async def by_group(work: Work) -> None:
+    async with asyncio.TaskGroup() as group:
+        task = group.create_task(work)
+        await asyncio.sleep(0.01)
+        task.cancel()
+
+
+@pytest.mark.parametrize(
+    "cancel", [by_timeout, by_wait_for, by_await, by_gather, by_group, cancelled]
+)
+def test_only_a_task_that_nobody_awaits_is_reported(
+    cancel: Callable[[Work], Awaitable[object]], caplog: pytest.LogCaptureFixture
+) -> None:
+    async def never_ends(tx: quorate.Transaction) -> None:
+        tx.Kv.insert(k=1)
+        await asyncio.sleep(LIMIT)
+
+    async def main() -> None:
+        async with await aio.open("d", SCHEMA) as db:
+            with suppress(TimeoutError, asyncio.CancelledError):
+                await cancel(db.run(never_ends))
+            await asyncio.sleep(0.01)
+
+    asyncio.run(main())
+    assert reported(caplog) == (cancel is cancelled)
