@@ -52,7 +52,7 @@ pub(crate) fn worded(py: Python<'_>, class: &str, message: impl Fn(Wording) -> S
 }
 
 /// Tells the package's own code a cause that has no class.
-fn with_cause(py: Python<'_>, error: PyErr, cause: &str) -> PyErr {
+pub(crate) fn with_cause(py: Python<'_>, error: PyErr, cause: &str) -> PyErr {
     error.value(py).setattr("_cause", cause).err().unwrap_or(error)
 }
 

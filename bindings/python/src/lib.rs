@@ -125,7 +125,7 @@ mod _native {
     #[pymodule_export]
     use super::schema::Dictionary;
     #[pymodule_export]
-    use super::schema_change::apply_schema;
+    use super::schema_change::{apply_schema, expect_applicable};
     #[pymodule_export]
     use super::search::Neighbours;
     #[pymodule_export]

@@ -1,10 +1,11 @@
 //! `Database.apply_schema`, and the exceptions of all changes of a schema.
 
 use pyo3::prelude::*;
+use quorate::schema::SchemaPlan;
 use quorate::{Freshness, SchemaChangeError};
 
 use crate::database::Database;
-use crate::errors::{Raise, detailed, error, no_quorum};
+use crate::errors::{OrRaise, Raise, detailed, error, no_quorum, with_cause};
 use crate::freshness;
 use crate::schema::Dictionary;
 use crate::waiting::patiently;
@@ -29,14 +30,7 @@ pub(crate) fn apply_schema(
             let applied = if dry_run { Ok(()) } else { inner.apply_schema(from, &plan).map(drop) };
             (plan, warnings, applied)
         })?;
-        if !plan.diff.is_applicable() {
-            let message = format!(
-                "the schema was not changed: the database cannot take it. {}:\n{}",
-                plan.advice_for_python().unwrap_or("Fix the lines marked `!`"),
-                plan.diff
-            );
-            return Err(error(py, "UsageError", message));
-        }
+        refuse_misfit(py, &plan)?;
         match applied {
             Ok(()) if plan.has_changes() => return Ok((plan.diff.to_string(), warnings)),
             Ok(()) => return Ok((String::new(), warnings)),
@@ -45,6 +39,25 @@ pub(crate) fn apply_schema(
         }
     }
     Err(SchemaChangeError::Stale.raise(py))
+}
+
+/// Raises as `apply_schema` would for a database with the schema text `data`.
+#[pyfunction]
+pub(crate) fn expect_applicable(py: Python<'_>, data: &str, schema: &Dictionary) -> PyResult<()> {
+    let data = quorate::Dictionary::parse_kept(data).or_raise(py)?;
+    refuse_misfit(py, &quorate_sql::plan_schema(&data, &schema.schema).0)
+}
+
+fn refuse_misfit(py: Python<'_>, plan: &SchemaPlan) -> PyResult<()> {
+    if plan.diff.is_applicable() {
+        return Ok(());
+    }
+    let message = format!(
+        "the schema was not changed: the database cannot take it. {}:\n{}",
+        plan.advice_for_python().unwrap_or("Fix the lines marked `!`"),
+        plan.diff
+    );
+    Err(with_cause(py, error(py, "UsageError", message), "schema"))
 }
 
 impl Raise for SchemaChangeError {

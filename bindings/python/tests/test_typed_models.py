@@ -68,7 +68,7 @@ def test_the_type_decides_what_is_stored_of_a_validators_own_changes() -> None:
         title: str
         version: int = 0
         history: list[str] = []
-        stamp: datetime = datetime(2020, 1, 1, tzinfo=UTC)
+        stamp: datetime = Field(default_factory=lambda: datetime(2020, 1, 1, tzinfo=UTC))
         tag: UUID = UUID(int=0)
         stage: Stage = Stage.EVEN
         text: str | None = "a"

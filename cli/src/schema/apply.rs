@@ -46,18 +46,19 @@ pub(super) fn apply(options: &ApplyOptions, program: &[OsString]) -> u8 {
     if options.attach.is_none() && options.node.named().is_none() {
         return source::unnamed("--node ADDR or --attach NAME");
     }
-    let wanted = match Wanted::read(&options.schema, program) {
+    let mut wanted = match Wanted::read(&options.schema, program) {
         Ok(wanted) => wanted,
         Err(why) => {
             output::note(&why);
             return USAGE;
         }
     };
-    match open(options) {
-        Ok(database) if options.dry_run => rehearse(&database, &wanted),
-        Ok(database) => status(change(&database, &wanted)),
-        Err(failure) => failure.show(),
-    }
+    let database = match open(options) {
+        Ok(database) => database,
+        Err(failure) => return failure.show(),
+    };
+    wanted.fit_to(database.dictionary(), &options.schema, program);
+    if options.dry_run { rehearse(&database, &wanted) } else { status(change(&database, &wanted)) }
 }
 
 /// A guest copies no records, since it only needs the schema.

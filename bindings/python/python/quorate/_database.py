@@ -312,7 +312,9 @@ class Database:
         ...     print(db.apply_schema("declare database d; class Note { string text; };"))
         + class Note
         """
-        difference, warnings = _native.apply_schema(self._native, _schema.read(schema), dry_run)
+        difference, warnings = _schema.use(
+            _schema.read(schema), lambda it: _native.apply_schema(self._native, it, dry_run)
+        )
         for warning in warnings:
             _log.warning("%s", warning)
         return difference
@@ -562,10 +564,15 @@ def open(
     """
     dictionary = _schema.read(schema)
     _check_name(name, is_kept=any(it is not None for it in (durable, folder, cluster)))
-    opens = partial(_schema.open_with, dictionary, partial(_native.Database.open, name))
     shared_as = _workers.shared_name(name, shared)
     given = {**options, "folder": folder, "shared": shared_as}
-    return _open(opens, cluster, durable, procedures, coordination, given)
+    procedures = list(procedures)  # an iterator would be empty in a second attempt
+
+    def attempt(dictionary: Dictionary) -> Database:
+        opens = partial(_native.Database.open, name, dictionary)
+        return _open(opens, cluster, durable, procedures, coordination, given)
+
+    return _schema.open_with(dictionary, attempt)
 
 
 def restore(
@@ -615,18 +622,22 @@ def open_node(
     params = {**options, "coordination": _tree(coordination)}
     _forks.notice()
     canceller = canceller or Canceller()
-    native, shared = _native.Database.open_node(
-        file, dictionary, params, _logs.set_up_for_node, canceller
-    )
-    runner = _register(native, named)
-    try:
-        native.start()
-    except BaseException:
-        native.close()  # the traceback would keep the folder and the ports
-        raise
-    link = _objects.Link(native, runner, is_alone=False)
-    objects = _objects.Directory(link, _workers.of_children(shared, options))
-    return Database(native, Callbacks({}), objects)
+
+    def attempt(dictionary: Dictionary | None) -> Database:
+        native, shared = _native.Database.open_node(
+            file, dictionary, params, _logs.set_up_for_node, canceller
+        )
+        runner = _register(native, named)
+        try:
+            native.start()
+        except BaseException:
+            native.close()  # the traceback would keep the folder and the ports
+            raise
+        link = _objects.Link(native, runner, is_alone=False)
+        objects = _objects.Directory(link, _workers.of_children(shared, options))
+        return Database(native, Callbacks({}), objects)
+
+    return attempt(None) if dictionary is None else _schema.open_with(dictionary, attempt)
 
 
 def visit(

@@ -40,8 +40,6 @@ _DECLARED: weakref.WeakSet[type] = weakref.WeakSet()
 #: 0.3 made of the same classes, and the names that this lacks.
 _MERGED = weakref.WeakKeyDictionary[Dictionary, tuple[Dictionary | None, list[str]]]()
 
-_Options = dict[str, Any]
-
 _log = logging.getLogger("quorate")
 
 
@@ -145,34 +143,45 @@ class _Types:
         return name
 
 
-def open_with(
-    dictionary: Dictionary, opens: Callable[[Dictionary, _Options], T], options: _Options
-) -> T:
-    """Opens a database, also one in which an earlier release has merged two types."""
+def use(dictionary: Dictionary, attempt: Callable[[Dictionary], T]) -> T:
+    """Makes a call with the form of a schema that fits the database. Every call that takes a
+    schema goes through here, since an earlier release may have merged two of its types.
+
+    If the schema does not fit, ``attempt`` must change nothing, and raise an error whose ``_cause``
+    is "schema"."""
+    merged, names = _MERGED.get(dictionary, (None, []))
     try:
-        return opens(dictionary, options)
-    except OpenError as error:
-        if error._cause != "schema" or dictionary not in _MERGED:
+        return attempt(dictionary)
+    except Error as error:
+        if error._cause != "schema" or merged is None:
             raise
-        merged, names = _MERGED[dictionary]
-        if merged is None:
-            error.add_note(
-                "If a new field has a default_factory, declare it as `X | None`, or give it a "
-                "constant default"
-            )
+        refusal = error
+    try:
+        result = attempt(merged)
+    except Error as error:
+        if error._cause != "schema":
             raise
-    opened = opens(merged, options)
-    _warn_of_merged(names)
-    return opened
-
-
-def _warn_of_merged(names: list[str]) -> None:
+        raise refusal from None
     _log.warning(
         "the database has no type %s, because an earlier release took it for another type of its "
         "name, so some of its values cannot be stored. Rename the type, and move its values to a "
         "new field",
         ", ".join(names),
     )
+    return result
+
+
+def open_with(dictionary: Dictionary, opens: Callable[[Dictionary], T]) -> T:
+    """``use`` for a call that converts the records, with the usual remedy if they do not fit."""
+    try:
+        return use(dictionary, opens)
+    except OpenError as error:
+        if error._cause == "schema" and dictionary in _MERGED:
+            error.add_note(
+                "If a new field has a default_factory, declare it as `X | None`, or give it a "
+                "constant default"
+            )
+        raise
 
 
 def _warn_of_lost_rules(cls: type) -> None:
@@ -219,16 +228,22 @@ def text_of(file: os.PathLike[str]) -> str:
 
 def expect(database: _native.Database, program: Dictionary | None) -> None:
     """Closes a worker's or guest's database unless it has all that the program declares."""
-    if program is None or not (unmet := database.unmet(program)):
-        return
-    merged, names = _MERGED.get(program, (None, []))
-    if merged is not None and not database.unmet(merged):
-        return _warn_of_merged(names)
-    database.close()
-    raise OpenError(
-        f"the database was not opened: {unmet}. Run `quorate schema apply` first, or correct the "
-        "application's schema"
-    )
+
+    def check(schema: Dictionary) -> None:
+        if unmet := database.unmet(schema):
+            error = OpenError(
+                f"the database was not opened: {unmet}. Run `quorate schema apply` first, or "
+                "correct the application's schema"
+            )
+            error._cause = "schema"
+            raise error
+
+    try:
+        if program is not None:
+            use(program, check)
+    except OpenError:
+        database.close()
+        raise
 
 
 def fields(record: Any) -> dict[str, Any]:
