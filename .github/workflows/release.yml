@@ -49,6 +49,7 @@ jobs:
       matrix:
         run:
           - cargo xtask semver && cargo xtask deny --advisories
+          - QUORATE_INSTALL=1 cargo xtask released
           - cargo xtask soak
           - for release in $(cut -d ' ' -f 1 tests/xtask/releases.txt); do cargo xtask soak upgrade $release; done
           - cargo xtask python shipped && cargo xtask python bench website

@@ -3,7 +3,7 @@
 //! This program has the list of checks ([`parts`]), the files they depend on ([`inputs`]), the
 //! tools they need ([`tools`]), and their order ([`queue`]). A rule about sources belongs to the
 //! tidy test, behaviour to a test of its crate; this program only calls them, so that each can also
-//! be run without it. Only [`semver`] is a check, as it needs the build of another commit.
+//! be run without it. Only [`semver`] and [`released`] are checks, as they need another commit.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command talks to its user")]
 
 mod bench;
@@ -21,6 +21,7 @@ mod python;
 mod queue;
 mod quick;
 mod release;
+mod released;
 mod report;
 mod runner;
 mod rust;
@@ -108,6 +109,9 @@ enum Task {
     /// Three processes with 1 GB on disk, through slow disks, pauses, kills and schema changes.
     /// `soak upgrade COMMIT` is a rolling upgrade from that release
     Soak(Forwarded),
+    /// A release's own tests of Python, C and `quorate serve` on today's build. It also keeps a
+    /// build of that release in target/released
+    Released(released::Options),
     /// Fails if a public Rust name of a release is gone or has changed
     Semver {
         #[arg(default_value = release::last())]
@@ -160,6 +164,7 @@ fn main() -> ExitCode {
         Task::Faults(_) => faults(&rest),
         Task::Kills(_) => kills(&rest),
         Task::Soak(_) => soak::run(&rest),
+        Task::Released(options) => released::run(&options),
         Task::Semver { commit } => semver::run(&commit),
         Task::Mpi(_) => mpi(&rest),
         Task::Python(_) => python::run(&rest),

@@ -66,6 +66,7 @@ const PYTHON: Inputs = Inputs {
         "coordination/examples",
         "sql/tests/it/everyday.sql",
         "tests/histories/examples",
+        "tests/released",
     ],
     ..Inputs::NONE
 };
@@ -287,6 +288,8 @@ pub(crate) const LONG: &[Part] = &[
             Job(Computes, "xtask sim --seeds 30 --indexes"),
             Job(Computes, "xtask sim --seeds 100 --upgrades"),
             Job(Computes, "xtask sim --seeds 30 --upgrades --disks"),
+            Job(Computes, "xtask sim --seeds 15 --upgrades --pair --leases"),
+            Job(Computes, "xtask sim --seeds 15 --upgrades --pair --disks"),
         ],
         ..USUAL
     },

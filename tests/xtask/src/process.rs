@@ -44,6 +44,13 @@ pub(crate) fn in_idle_time(plain: &Command) -> Command {
     command
 }
 
+/// Another command with the same program, arguments, folder and variables.
+pub(crate) fn copy(other: &Command) -> Command {
+    let mut command = like(other, other.get_program());
+    command.args(other.get_args());
+    command
+}
+
 /// A command for `program` without arguments, with the folder and the variables of `other`.
 fn like(other: &Command, program: &OsStr) -> Command {
     let mut command = Command::new(program);

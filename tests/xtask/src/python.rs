@@ -102,8 +102,9 @@ fn style(tools: &Environment) -> Result<(), String> {
         .and(tools.run("mypy", &[]))
         .and(tools.run("pyright", &[]))
         .and(tools.run("python", &[&stubs[..], &["--mypy-config-file", "pyproject.toml"]].concat()))
-        .and(tools.run("ruff", &["check", "--quiet"]))
-        .and(tools.run("ruff", &["format", "--check", "--quiet"]))
+        .and(tools.run("mypy", &["../../tests/released/plugin"]))
+        .and(tools.run("ruff", &["check", "--quiet", ".", "../../tests/released"]))
+        .and(tools.run("ruff", &["format", "--check", "--quiet", ".", "../../tests/released"]))
 }
 
 fn bench(tools: &Environment, args: &[String]) -> Result<(), String> {
@@ -148,6 +149,20 @@ pub(crate) fn sqlite(args: &[String]) -> Result<(), String> {
 /// A Python that has the package, for the tests of other parts.
 pub(crate) fn with_package() -> Result<PathBuf, String> {
     Ok(Environment::with_package(&chosen_python(), programs::PROFILE)?.folder.join("bin/python"))
+}
+
+/// Builds the package, and returns pytest for the tests in `folder`, which may be another tree's.
+pub(crate) fn pytest(folder: &Path) -> Result<Command, String> {
+    let tools = Environment::with_package(&chosen_python(), programs::PROFILE)?;
+    build_helpers()?;
+    let mut pytest = tools.command("pytest", &["--quiet"]);
+    pytest.current_dir(folder);
+    Ok(pytest)
+}
+
+/// Installs the packages that the tests need, and returns the folder of their environment.
+pub(crate) fn environment() -> Result<PathBuf, String> {
+    Ok(Environment::make(&chosen_python())?.folder)
 }
 
 /// Builds the Rust side of `test_recipes_rust.py` and `test_servers.py` and of C's random schemas,
@@ -279,11 +294,15 @@ impl Environment {
     }
 
     fn run(&self, program: &str, args: &[&str]) -> Result<(), String> {
+        process::run(&mut self.command(program, args))
+    }
+
+    fn command(&self, program: &str, args: &[&str]) -> Command {
         let mut command = tool(&self.folder, program);
         command.args(args).current_dir(process::root().join("bindings/python"));
         command.env("VIRTUAL_ENV", &self.folder);
         command.env("PYTHONPATH", process::root().join("bindings/python/python"));
-        process::run(&mut command)
+        command
     }
 }
 

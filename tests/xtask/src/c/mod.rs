@@ -2,11 +2,13 @@
 
 mod install;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::suite::Suite;
 use crate::{process, programs, python, skipped, tools};
+
+const TESTS: &str = "bindings/c/tests";
 
 #[derive(clap::Subcommand)]
 pub(crate) enum Task {
@@ -50,21 +52,36 @@ fn installed(profile: &str) -> Result<PathBuf, String> {
 }
 
 fn test(args: &[String]) -> Result<(), String> {
-    if let Err(reason) = tools::COMPILERS.require().and_then(|()| tools::SQLITE_HOSTS.require()) {
+    if let Err(reason) = require_compilers() {
         return skipped::note(&reason);
     }
-    let suite = Suite::install("bindings/c/tests", "c-tests")?;
-    python::build_helpers()?;
-    let mut pytest = suite.tool("pytest", &["--quiet"]);
-    pytest
-        .env("QUORATE_PREFIX", installed(programs::PROFILE)?)
-        .env("QUORATE_PYTHON", python::with_package()?);
-    pytest.env("QUORATE_RANDOM_CALLS", process::target().join("debug/examples/random_calls"));
-    let tested = process::run(pytest.args(args));
+    let suite = Suite::install(TESTS, "c-tests")?;
+    let tested = process::run(pytest_in(&suite)?.args(args));
     if !args.is_empty() {
         return tested;
     }
     tested.and(header(&["--verify"])).and(suite.style(&["."]))
+}
+
+/// Installs the library, and returns pytest for the tests that another tree has.
+pub(crate) fn pytest(tree: &Path) -> Result<Command, String> {
+    require_compilers()?;
+    let mut pytest = pytest_in(&Suite::install(TESTS, "c-tests")?)?;
+    pytest.current_dir(tree.join(TESTS));
+    Ok(pytest)
+}
+
+fn require_compilers() -> Result<(), String> {
+    tools::COMPILERS.require().and_then(|()| tools::SQLITE_HOSTS.require())
+}
+
+fn pytest_in(suite: &Suite) -> Result<Command, String> {
+    python::build_helpers()?;
+    let mut pytest = suite.tool("pytest", &["--quiet"]);
+    pytest.env("QUORATE_PREFIX", installed(programs::PROFILE)?);
+    pytest.env("QUORATE_PYTHON", python::with_package()?);
+    pytest.env("QUORATE_RANDOM_CALLS", process::target().join("debug/examples/random_calls"));
+    Ok(pytest)
 }
 
 /// SQLite files beside plain ones and dqlite. The arguments go to `benches/sqlite/measure.py`.
