@@ -6,7 +6,7 @@ use quorate_cluster::wire::{READS_TENTATIVE_CLAIMS, TELLS_PROGRESS};
 use quorate_consensus::Role;
 
 use crate::pairs::{is_covered, mini_pair};
-use crate::support::mini::{Mini, has_entries, others, ranks};
+use crate::support::mini::{Machine, Mini, has_entries, others, ranks};
 
 /// Longer than a stall may last with the default election timeout, ms.
 const STALLED_MS: u64 = 2_500;
@@ -58,6 +58,45 @@ fn an_entry_whose_bytes_keep_arriving_is_no_stall() {
     assert_eq!(voters(&mini, leader), 2);
     mini.run(STALLED_MS);
     assert_eq!(voters(&mini, leader), 1, "the bytes have stopped");
+}
+
+#[test]
+fn a_pair_does_not_wait_for_the_state_transfer_of_a_voter() {
+    let machines = [Machine::default(), Machine::default()];
+    let mut mini = Mini::open_with(&[1, 1], &machines, true, |settings| {
+        (settings.log_keep_bytes, settings.window_bytes) = (1, 1);
+    });
+    mini.nodes.iter_mut().for_each(|node| node.replica.set_arbiter(true));
+    mini.link_all();
+    mini.run_until("the pair registers", is_covered);
+    mini.cut(0, 1);
+    mini.run(1_000);
+    let leader = mini.leader().unwrap();
+    // The other node returns, and gets its vote while it lacks the newest commits.
+    mini.hold(|_, _, message| matches!(message, PeerMessage::Join { .. }));
+    mini.link(0, 1);
+    mini.run(500);
+    mini.hold(|_, _, message| has_entries(message));
+    mini.commit(leader, "the end of its round");
+    mini.run(30);
+    mini.hold(|_, _, message| message.is_acknowledgement());
+    mini.run(1);
+    mini.hold(|_, _, message| has_entries(message) || message.is_acknowledgement());
+    for name in ["missed", "missed too", "missed as well"] {
+        mini.commit(leader, name);
+    }
+    mini.hold(|_, _, message| has_entries(message));
+    mini.run(30);
+    assert_eq!(voters(&mini, leader), 2);
+    // The leader has dropped those from its log, so they cannot be sent again after a short break.
+    mini.cut(0, 1);
+    mini.run(25);
+    mini.hold(|_, _, message| matches!(message, PeerMessage::Image(_)));
+    mini.link(0, 1);
+    mini.run(1_000);
+    assert_eq!(voters(&mini, leader), 1);
+    mini.release();
+    mini.run_until("both vote again", is_covered);
 }
 
 #[test]
@@ -172,4 +211,18 @@ fn a_demoted_node_regains_its_vote_if_no_revocation_follows() {
         assert_eq!(ranks(&mini, asked)[1 - asked].1, 0);
         mini.run_until("both vote again", is_covered);
     }
+}
+
+#[test]
+fn an_older_learner_does_not_keep_a_voter_from_being_demoted() {
+    let machines = [(); 3].map(|()| Machine::default());
+    let mut mini = Mini::open(&[1, 1, 0], &machines, true);
+    mini.link_all();
+    mini.commit_when_ready("first");
+    let leader = mini.leader().unwrap();
+    let peer = NodeId(1 - leader as u32);
+    mini.relink_without(leader, 2, READS_TENTATIVE_CLAIMS);
+    assert!(mini.nodes[leader].replica.demote(peer));
+    mini.relink_without(0, 1, READS_TENTATIVE_CLAIMS);
+    assert!(!mini.nodes[leader].replica.demote(peer));
 }

@@ -36,10 +36,12 @@ impl Demotion {
 
 impl Replica {
     /// Asks the leader to take the vote of a node of a pair. The caller repeats that until the
-    /// status shows no rank for it. False if a connected node is of a release that cannot do it.
+    /// status shows no rank for it. False if a connected voter is of a release that cannot do it.
     pub fn demote(&mut self, demoted: NodeId) -> bool {
         let node = &mut self.node;
-        if !node.links.keys().all(|id| node.peers.knows_tentative_claims(*id)) {
+        let voters = node.member_list.iter().filter(|(_, listed)| listed.rank > 0);
+        let is_older = |id| node.links.contains_key(&id) && !node.peers.knows_tentative_claims(id);
+        if voters.map(|(id, _)| id).any(is_older) {
             return false;
         }
         plant!(node.settings, RevokedNodeKeepsVote, return true);

@@ -173,9 +173,9 @@ impl World {
             Blow::HungDisk => FAILOVER_MS + OVERDUE_MS,
             Blow::HungAgain => FAILOVER_MS + OVERDUE_AGAIN_MS,
             Blow::Blackout => FAILOVER_MS + START_MS,
-            Blow::Restart => FAILOVER_MS + self.backlog_ms(voters),
+            Blow::Restart => FAILOVER_MS + self.backlog_ms(voters, 0),
             Blow::Gray(Gray::Mute) => FAILOVER_MS,
-            Blow::Gray(Gray::Late) => FAILOVER_MS + 4 * LATE_MS,
+            Blow::Gray(Gray::Late) => FAILOVER_MS + 4 * LATE_MS + self.backlog_ms(voters, LATE_MS),
             Blow::Gray(_) => FAILOVER_MS + STALL_MS,
             _ => FAILOVER_MS,
         };
@@ -191,9 +191,10 @@ impl World {
 
     /// How long the link may take for the entries that the first voter lacks. A voter that is back
     /// at once stays in the pair, and commits wait for those as they would have without its fault.
-    fn backlog_ms(&self, voters: [usize; 2]) -> u64 {
+    /// So does one whose bytes are late by `late_ms`, since it still makes progress.
+    fn backlog_ms(&self, voters: [usize; 2], late_ms: u64) -> u64 {
         let [own, other] = voters.map(|slot| self.core_at(slot).map_or(0, |core| core.last().0.0));
-        let round_trip_ms = 2 * self.mix.delay_ms + self.mix.sync_ms;
+        let round_trip_ms = 2 * self.mix.delay_ms + self.mix.sync_ms + late_ms;
         let is_narrow = self.mix.append_bytes == 1; // one entry for each round trip
         if is_narrow { other.saturating_sub(own) * round_trip_ms } else { 0 }
     }

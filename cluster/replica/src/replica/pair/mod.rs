@@ -1,8 +1,8 @@
 //! A pair with an arbiter: when this node claims, and how the two register. The consensus core says
 //! whether a claim is safe, so the times here decide only how soon a failure is survived.
 //!
-//! * A node **claims** when its peer is gone, silent, stalled (`stalls`) or unable to store.
-//!   Meanwhile its requests wait, as during an election.
+//! * A node **claims** when its peer is gone, silent, stalled (`stalls`) or unable to store, or
+//!   needs a state transfer. Meanwhile its requests wait, as during an election.
 //! * A claim is **tentative** until its node has read it, and the peer takes it over if it stays
 //!   so. Beside an older release a node claims in one step, as that release does.
 //! * Each node tells the other which register it has read. The leader **registers** the pair, by
@@ -166,7 +166,9 @@ impl Pairing {
     fn misses_peer(&self, view: &View<'_>) -> bool {
         let View { node, core, .. } = *view;
         let Some(peer) = peer(view) else { return false };
-        if is_stuck_peer(view, peer) || view.is_stalled(peer) {
+        // Nothing would be committed until the peer has the whole state.
+        let needs_image = core.progress(peer).is_some_and(|it| it.needs_image);
+        if needs_image || is_stuck_peer(view, peer) || view.is_stalled(peer) {
             return true;
         }
         if core.leader().is_some() {
