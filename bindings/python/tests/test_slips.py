@@ -135,8 +135,17 @@ def test_lists_in_a_list_of_json_values_find_their_rows_with_a_warning(db, sizes
         assert db.sql(f"SELECT id FROM shoe WHERE size IN ({marks})", sizes).scalar() == 1
         assert db.sql(f"SELECT id FROM shoe WHERE size NOT IN ({marks})", sizes).scalar() == 2
         assert db.sql(f"DELETE FROM shoe WHERE size IN ({marks})", sizes).changes == 1
-    with pytest.raises(quorate.Error, match="json_each"):
-        db.sql("SELECT id FROM shoe WHERE id IN (?)", sizes[:1])
+    for refused in [
+        "SELECT id FROM shoe WHERE id IN (?)",
+        "UPDATE shoe SET size = size IN (?)",
+        "UPDATE shoe SET size = 1 AND size IN (?) WHERE id > 0",
+        "DELETE FROM shoe WHERE size IN (?) IS 0",
+        "DELETE FROM shoe WHERE 1 - (size IN (?))",
+        "DELETE FROM shoe WHERE id IN (SELECT a.id FROM shoe a "
+        "LEFT JOIN shoe b ON b.size IN (?) WHERE b.id IS NULL)",
+    ]:
+        with pytest.raises(quorate.Error, match="json_each"):
+            db.sql(refused, sizes[:1])
 
 
 def test_a_union_keeps_the_values_of_each_part(items):

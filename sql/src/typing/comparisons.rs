@@ -387,7 +387,7 @@ impl Typer<'_> {
         result: &Relation,
         tokens: Range<usize>,
     ) {
-        self.note_item(left, result.parameter);
+        self.note_item(left, result.parameter, tokens.end);
         let lefts =
             if let Form::Row(items) = &left.form { &items[..] } else { std::slice::from_ref(left) };
         let Some(types) = result.types().filter(|all| all.len() == lefts.len()) else { return };
@@ -422,16 +422,29 @@ impl Typer<'_> {
         }
     }
 
-    /// Notes a parameter that is the only item of `left IN`. Beside text, a list there may be one
-    /// JSON value. If it was meant as many, it equals nothing, so a write that negates the
-    /// comparison would change every row.
-    pub(super) fn note_item(&mut self, left: &Expression, parameter: Option<usize>) {
-        let may_change_all = self.is_risky && self.may_negate;
+    /// Notes a parameter that is the only item of `left IN`, which ends before the token `end`.
+    /// Beside text, a list there may be one JSON value. If it was meant as many, it equals
+    /// nothing, which is harmless only where it selects no row to write.
+    pub(super) fn note_item(&mut self, left: &Expression, parameter: Option<usize>, end: usize) {
+        let is_harmless = !self.is_risky || self.only_selects_rows(left.from..end);
         let compared = compared_with(&left.ty).map(|with| match with {
-            Compared::Text if !may_change_all => Compared::Text,
+            Compared::Text if is_harmless => Compared::Text,
             _ => Compared::Item,
         });
         self.compared.extend(parameter.zip(compared));
+    }
+
+    /// True if these tokens are a whole term of the outermost `WHERE`, and nothing negates it.
+    fn only_selects_rows(&self, term: Range<usize>) -> bool {
+        const FOLLOWERS: &[&str] = &["AND", "OR", "RETURNING", "ORDER", "LIMIT", ";"];
+        let (before, rest) = self.tokens.split_at(term.start);
+        let mut clauses = before.iter().filter(|it| it.depth == 0).rev();
+        let clause = clauses.find(|it| it.is_any(&["WHERE", "SET", "ON", "RETURNING", "HAVING"]));
+        !self.may_negate
+            && rest[0].depth == 0
+            && clause.is_some_and(|it| it.is("WHERE"))
+            && before.last().is_some_and(|it| it.is_any(&["WHERE", "AND", "OR"]))
+            && self.tokens.get(term.end).is_none_or(|it| it.is_any(FOLLOWERS))
     }
 
     /// `left MATCH sought`. SQLite does not pass a collation on, so it becomes a mark in the value.

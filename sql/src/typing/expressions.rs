@@ -269,7 +269,7 @@ impl Typer<'_> {
         }
         self.compare_with_list(left, &items, self.at);
         if let [only] = &items[..] {
-            self.note_item(left, only.parameter());
+            self.note_item(left, only.parameter(), self.at);
         }
         Some(())
     }

@@ -52,7 +52,7 @@ pub enum Compared {
     /// Text, which may be JSON, or a value of an unknown type.
     Text,
     /// The same, as a pattern or an element. Also the only item of `IN`, unless that is compared
-    /// with text in a query, or in a write that negates nothing.
+    /// with text in a query, or in a plain term of a write's `WHERE`.
     Item,
     /// A column that takes the text of an IP address.
     Address,
