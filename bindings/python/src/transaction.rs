@@ -156,6 +156,11 @@ impl Transaction {
         self.interrupter().interrupt();
     }
 
+    /// Internal: true if a rollback would discard a write.
+    fn _has_writes(&self, py: Python<'_>) -> bool {
+        self.inside(py, |tx| tx.writes() > 0).unwrap_or(false)
+    }
+
     /// Internal: its commit only waits in line, and ends with a conflict when its turn begins.
     fn _ask_for_turn(&self, py: Python<'_>) -> PyResult<u64> {
         self.inside(py, |tx| tx.ask_for_turn())

@@ -21,8 +21,7 @@ Work = Coroutine[Any, Any, Any]
 
 
 def reported(caplog: pytest.LogCaptureFixture) -> int:
-    counts = re.findall(r"(a|\d+) writes? w\w+ not stored", caplog.text)
-    return sum(1 if it == "a" else int(it) for it in counts)
+    return sum(map(int, re.findall(r"(\d+) transactions? w\w+ dropped", caplog.text)))
 
 
 def add(tx: quorate.Transaction) -> None:
@@ -37,6 +36,19 @@ def add_slowly(tx: quorate.Transaction) -> None:
 async def add_later(tx: quorate.Transaction) -> None:
     await asyncio.sleep(0.001)
     add(tx)
+
+
+async def add_in_block(db: aio.Database) -> None:
+    async with db.transaction() as tx:
+        add(tx)
+        await asyncio.sleep(0.001)
+
+
+async def clean_up_in_a_new_task() -> None:
+    try:
+        await asyncio.sleep(LIMIT)
+    finally:
+        await asyncio.gather(asyncio.sleep(0.01))
 
 
 @pytest.mark.parametrize("seed", range(12))
@@ -55,13 +67,16 @@ def test_each_write_at_the_end_of_a_loop_is_stored_or_reported(
         lambda: db.sql("UPDATE Kv SET n = n + 1 WHERE k = 0"),
         lambda: db.sql("UPDATE Kv SET n = n + 1 WHERE k + 1 > 0"),
         lambda: db.call("add"),
+        lambda: add_in_block(db),
     ]
-    queries = list[asyncio.Task[Any]]()
+    others = list[asyncio.Task[Any]]()
 
     async def main() -> None:
+        if seed % 3 == 0:
+            others.append(asyncio.create_task(clean_up_in_a_new_task()))
         for _ in range(50):
             tasks.append(asyncio.create_task(rng.choice(writes)()))
-            queries.append(asyncio.create_task(db.sql("SELECT sum(n) FROM Kv")))
+            others.append(asyncio.create_task(db.sql("SELECT sum(n) FROM Kv")))
         await asyncio.sleep(rng.choice([0, 0.001, 0.005, 0.02]))
 
     asyncio.run(main())
@@ -96,6 +111,15 @@ async def by_gather(work: Work) -> None:
     await asyncio.gather(await cancelled(work), return_exceptions=True)
 
 
+async def by_catching(work: Work) -> None:
+    async def catch() -> None:
+        with suppress(asyncio.CancelledError):
+            await work
+        await asyncio.sleep(0.001)
+
+    await cancelled(catch())
+
+
 async def by_group(work: Work) -> None:
     async with asyncio.TaskGroup() as group:
         task = group.create_task(work)
@@ -104,7 +128,7 @@ async def by_group(work: Work) -> None:
 
 
 @pytest.mark.parametrize(
-    "cancel", [by_timeout, by_wait_for, by_await, by_gather, by_group, cancelled]
+    "cancel", [by_timeout, by_wait_for, by_await, by_gather, by_catching, by_group, cancelled]
 )
 def test_only_a_task_that_nobody_awaits_is_reported(
     cancel: Callable[[Work], Awaitable[object]], caplog: pytest.LogCaptureFixture

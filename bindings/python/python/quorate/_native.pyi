@@ -361,6 +361,7 @@ class Transaction:
     def _will_retry(self, series: int, losses: int) -> int:
         """Internal: the caller runs it again after a conflict, so it may wait in line."""
     def _interrupt(self) -> None: ...
+    def _has_writes(self) -> bool: ...
     def _ask_for_turn(self) -> int:
         """Internal: its commit only waits in line, and ends with a conflict when its turn
         begins."""

@@ -12,8 +12,11 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import sys
 import threading
+import traceback
 from collections.abc import Callable
+from functools import partial
 from typing import TypeVar
 
 from .._errors import InDoubtError
@@ -96,12 +99,30 @@ class Cancellations:
 
     def _judge(self) -> None:
         unjudged, self._unjudged = self._unjudged, []
-        are_all_cancelled = all(task.cancelling() for task in asyncio.all_tasks())
+        is_ending = _is_loop_ending()
         count = 0
         for request, task, is_awaited in unjudged:
-            if task.cancelling() and (are_all_cancelled or not is_awaited):
-                count += request.note_unawaited()
+            if not task.cancelling() or is_awaited and not is_ending:
+                continue
+            if task.done():
+                count += task.cancelled() and request.note_unawaited()
+            else:
+                task.add_done_callback(partial(_judge_ended, request))
         _warn(count)
+
+
+def _judge_ended(request: Request, task: asyncio.Task[object]) -> None:
+    """A task that ends in another way has caught its cancellation."""
+    _warn(task.cancelled() and request.note_unawaited())
+
+
+def _is_loop_ending() -> bool:
+    """``asyncio.run`` shows only on the stack. Other runners are known by what they do, unless a
+    task's cleanup has started a new one."""
+    callers = (frame.f_code for frame, _ in traceback.walk_stack(sys._getframe()))
+    if any(code.co_name == "_cancel_all_tasks" for code in callers):
+        return True
+    return all(task.cancelling() for task in asyncio.all_tasks())
 
 
 def _is_awaited(task: asyncio.Task[object]) -> bool:
@@ -118,7 +139,7 @@ def _is_awaited(task: asyncio.Task[object]) -> bool:
 def _warn(count: int) -> None:
     if count:
         _log.warning(
-            "%s not stored, because of a cancelled task that nobody awaits. Await the tasks that "
-            "write before the event loop ends",
-            "a write was" if count == 1 else f"{count} writes were",
+            "%s dropped with nothing stored, because a task was cancelled while nothing awaited "
+            "it. Await the tasks that write before the event loop ends",
+            "1 transaction was" if count == 1 else f"{count} transactions were",
         )

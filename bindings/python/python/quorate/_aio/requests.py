@@ -104,7 +104,7 @@ class Requests:
             try:
                 committed = await loop.redeem(ticket)
             except asyncio.CancelledError:
-                self._note_cancelled(request := Commit())
+                self.note_cancelled(request := Commit())
                 await self._unawaited.leave(self.waits, partial(request.wait, ticket.wait))
                 raise
         except Error:
@@ -121,10 +121,11 @@ class Requests:
         try:
             return await self._unawaited.call(self.waits, partial(request.wait, commit))
         except asyncio.CancelledError:
-            self._note_cancelled(request)
+            self.note_cancelled(request)
             raise
 
-    def _note_cancelled(self, request: Request) -> None:
+    def note_cancelled(self, request: Request) -> None:
+        """The current task was cancelled in this request."""
         self._cancellations.setdefault(here(), Cancellations()).note(request)
 
     async def run(self, job: Run[T]) -> T:
@@ -138,7 +139,7 @@ class Requests:
                 await asyncio.sleep(job.pause())
         except asyncio.CancelledError:
             if not job.is_committing:
-                self._note_cancelled(job)
+                self.note_cancelled(job)
                 job.end()
             raise
         return job.result
@@ -146,7 +147,7 @@ class Requests:
     async def _await_body(self, job: Run[T]) -> T:
         """It takes no place in the room, since its body may await further jobs."""
         job.deadline.check()
-        block = Block()
+        block = _BlockOfJob()
         block.requests, block.deadline, block.tx = self, job.deadline, None
         block.write, block.serializable, block.freshness = True, job.serializable, "local"
         async with block as tx:
@@ -189,7 +190,7 @@ class Requests:
                 place.succeed(is_blocking)
         except asyncio.CancelledError:
             job.abandon()
-            self._note_cancelled(job)
+            self.note_cancelled(job)
             if not is_blocking and job.may_outlive_task():
                 await self._unawaited.leave(threads, partial(job.finish_with, job.outlive_task))
             elif not is_blocking:
@@ -262,6 +263,8 @@ class Block:
         tx = self.tx
         assert tx is not None
         if kind is not None or not self.write:
+            if kind is asyncio.CancelledError and self.write:
+                self._note_rollback(tx)
             try:
                 _end_block(tx, kind)
             except ThreadError:
@@ -279,3 +282,17 @@ class Block:
                 note = "the commit is still in progress. Check `tx.committed` later for the outcome"
                 cancelled.add_note(note)
                 raise
+
+    def _note_rollback(self, tx: Transaction) -> None:
+        if Transaction._has_writes(tx):
+            self.requests.note_cancelled(request := Request())
+            request.end()
+
+
+class _BlockOfJob(Block):
+    """The block around the coroutine of ``run``."""
+
+    __slots__ = ()
+
+    def _note_rollback(self, tx: Transaction) -> None:
+        """The job is noted instead, also if it has not written yet."""
