@@ -60,7 +60,9 @@ def test_what_a_validator_would_change_anyway_is_not_stored() -> None:
         assert user.password == "hash(b)"
 
 
-def test_the_type_decides_what_is_stored_of_a_validators_own_changes() -> None:
+def test_the_type_decides_what_is_stored_of_a_validators_own_changes(
+    caplog: pytest.LogCaptureFixture,
+) -> None:
     class Stage(enum.StrEnum):
         EVEN, ODD = "even", "odd"
 
@@ -68,6 +70,7 @@ def test_the_type_decides_what_is_stored_of_a_validators_own_changes() -> None:
         title: str
         version: int = 0
         history: list[str] = []
+        codes: list[str] = Field(default_factory=lambda: ["a"])
         stamp: datetime = Field(default_factory=lambda: datetime(2020, 1, 1, tzinfo=UTC))
         tag: UUID = UUID(int=0)
         stage: Stage = Stage.EVEN
@@ -79,6 +82,7 @@ def test_the_type_decides_what_is_stored_of_a_validators_own_changes() -> None:
         def advance(self) -> Self:
             self.version += 1
             self.history.append(self.title)
+            self.codes = [f"h{code}" for code in self.codes]
             self.stamp += timedelta(days=1)
             self.tag = UUID(int=self.tag.int + 1)
             self.stage = Stage.ODD if self.stage == Stage.EVEN else Stage.EVEN
@@ -95,6 +99,8 @@ def test_the_type_decides_what_is_stored_of_a_validators_own_changes() -> None:
         assert page.history == ["first", "second", "third"]
         assert (page.text, page.secret, page.digest) == ("ha", SecretStr("ha"), b"ha")
         assert len(caught) == 3
+        assert page.codes == ["hhha"]
+        assert ["Page.codes" in it for it in caplog.messages] == [True]
 
 
 def test_a_derived_field_that_is_out_of_date_follows_an_assignment() -> None:

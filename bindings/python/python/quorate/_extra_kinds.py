@@ -32,9 +32,10 @@ def constrained(hint: Any) -> type | None:
     return _CONSTRAINED.get(name_in_pydantic(hint) or "")
 
 
-def is_secret(hint: type) -> bool:
-    """True for text or bytes that pydantic does not show."""
-    return any(name_in_pydantic(base) in ("SecretStr", "SecretBytes") for base in hint.__mro__)
+def is_text(hint: type) -> bool:
+    """True for pydantic's secrets and URLs, which are text or bytes in a class of their own."""
+    names = {name_in_pydantic(base) for base in hint.__mro__}
+    return not names.isdisjoint({"SecretStr", "SecretBytes", *_URLS})
 
 
 def text_of(hint: Any) -> Callable[[Any], Any] | None:

@@ -11,6 +11,7 @@ from __future__ import annotations
 import contextlib
 import copy
 import inspect
+import logging
 import sys
 import warnings
 from collections.abc import Callable
@@ -19,7 +20,9 @@ from types import CodeType, FrameType, UnionType
 from typing import Any, Union, get_args, get_origin
 
 from . import _extra_kinds, _times
-from ._classes import cached, is_model, members
+from ._classes import Kind, cached, is_class, is_model, members
+
+_log = logging.getLogger("quorate")
 
 _set = object.__setattr__
 
@@ -86,8 +89,13 @@ def changes(cls: Any, fresh: Callable[[], Any], name: str, value: Any) -> dict[s
     before, after = fresh(), fresh()
     cls.__pydantic_validator__.validate_assignment(after, name, value)
     others = [it for it in members(cls) if it != name and _differ(before, after, it)]
-    texts = [it for it in others if _is_text_or_bytes(members(cls)[it].kind.base)]
-    untouched = _assigned(fresh(), name, getattr(fresh(), name)) if texts else None
+    kinds = {it: members(cls)[it].kind for it in others}
+    texts = [it for it in others if _is_text_or_bytes(kinds[it].base)]
+    holders = [it for it in others if (cls, it) not in _warned and _may_hold_text(kinds[it])]
+    untouched = _assigned(fresh(), name, getattr(fresh(), name)) if texts or holders else None
+    for field in holders:
+        if untouched is not None and _loses_content(before, untouched, field):
+            _log_once(cls, field)
     doubtful = [it for it in texts if untouched is None or _differ(before, untouched, it)]
     again = _assigned(copy.deepcopy(after), name, value) if doubtful else None
     for field in doubtful:
@@ -109,7 +117,24 @@ def _is_text_or_bytes(field_type: Any) -> bool:
         return any(map(_is_text_or_bytes, get_args(field_type)))
     if not isinstance(field_type, type) or issubclass(field_type, Enum):
         return False
-    return issubclass(field_type, str | bytes | bytearray) or _extra_kinds.is_secret(field_type)
+    return issubclass(field_type, str | bytes | bytearray) or _extra_kinds.is_text(field_type)
+
+
+def _may_hold_text(kind: Kind) -> bool:
+    """True for a struct, a dict, and a list or set of these or of text."""
+    if kind.item is not None:
+        return _is_text_or_bytes(kind.item.base) or _may_hold_text(kind.item)
+    return kind.base is dict or is_class(kind.base)
+
+
+def _loses_content(before: Any, after: Any, field: str) -> bool:
+    """False if the value has only got more items, as a history does."""
+    old, new = getattr(before, field), getattr(after, field)
+    if isinstance(old, dict) and isinstance(new, dict):
+        return any(new.get(key) != item for key, item in old.items())
+    if isinstance(old, list | tuple | set | frozenset) and isinstance(new, type(old)):
+        return any(item not in new for item in old)
+    return bool(old != new)
 
 
 def _assigned(record: Any, name: str, value: Any) -> Any:
@@ -144,6 +169,15 @@ def _warn_once(cls: type, field: str) -> None:
             RuntimeWarning,
             stacklevel=_times._level_of_program(),
         )
+
+
+def _log_once(cls: type, field: str) -> None:
+    _warned.add((cls, field))
+    _log.warning(
+        "a model validator replaces the content of %s.%s even if no field has changed, and each "
+        "assignment to a row stores that. If it hashes, move that step into a field validator",
+        *(cls.__name__, field),
+    )
 
 
 def _differ(first: Any, second: Any, field: str) -> bool:
