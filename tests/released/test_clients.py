@@ -121,10 +121,10 @@ def test_the_schema_changes_of_a_released_guest_keep_the_suffixes(cluster):
 
 
 def test_a_released_command_queries_and_makes_a_backup_that_its_release_restores(cluster):
-    rows = [(key * 7919 % 20_011, "ab"[key % 2], 0) for key in range(20_000)]
+    rows = [(key * 7919 % 20_011, "ab"[key % 2]) for key in range(20_000)]
     with cluster.visit() as db:
         db.sql(INDEXES["by_state"])
-        db.run(lambda tx: tx.job.insert_many([dict(id=it[0], state=it[1]) for it in rows]))
+        db.run(lambda tx: tx.job.insert_many(["id", "state"], rows))
         assert has_suffix(db)
     node = ["--node", cluster.addresses[0]]
     count = "SELECT count(*) FROM job WHERE state = 'a'"

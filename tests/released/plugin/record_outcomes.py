@@ -29,6 +29,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 class Recorder:
     def __init__(self, file: Path) -> None:
         self._file = file
+        self._recorded = set[str]()
 
     def pytest_collectreport(self, report: pytest.CollectReport) -> None:
         if not report.passed:
@@ -38,13 +39,17 @@ class Recorder:
         if report.when == "call" or not report.passed:
             self._record(report)
 
-    def pytest_sessionfinish(self) -> None:
+    def pytest_sessionfinish(self, session: pytest.Session) -> None:
+        for item in session.items:
+            if item.nodeid not in self._recorded:
+                self._write({"name": item.nodeid, "outcome": "failed", "text": "it did not run"})
         self._write(None)
 
     def _record(self, report: pytest.CollectReport | pytest.TestReport) -> None:
         # Only the marked lines are errors. The others quote the test, whatever its failure.
         errors = re.findall(r"(?m)^E +(.*)", report.longreprtext)
         text = "\n".join(errors) or report.longreprtext
+        self._recorded.add(report.nodeid)
         self._write({"name": report.nodeid, "outcome": report.outcome, "text": text})
 
     def _write(self, line: dict[str, str] | None) -> None:

@@ -160,9 +160,15 @@ impl Job {
         let status =
             self.pytest.status().map_err(|error| format!("cannot start pytest: {error}"))?;
         let is_whole = status.code().is_some_and(|code| WHOLE_RUNS.contains(&code));
-        let outcomes = Outcomes::read(&self.suite, &list).filter(|_| is_whole);
+        // A failure outside of all tests, as in a finalizer, shows only in the status.
+        let explains = |it: &Outcomes| {
+            status.code() != Some(1) || it.iter().any(|test| test.errors().is_some())
+        };
+        let outcomes = Outcomes::read(&self.suite, &list).filter(|it| is_whole && explains(it));
         println!("{} has ended", self.name);
-        outcomes.ok_or_else(|| format!("pytest ended early ({status}). See {}", log.display()))
+        outcomes.ok_or_else(|| {
+            format!("pytest failed outside of its tests ({status}). See {}", log.display())
+        })
     }
 }
 
@@ -192,9 +198,13 @@ fn report(excuses: &Excuses, outcomes: &Outcomes, whole: &[String]) -> Result<()
         "{passed} passed, {excused} failed as listed, {skips} skipped, {} broken",
         breaks.len()
     );
-    match (breaks.len(), passed + excused) {
-        (0, 0) => Err("no test has run".to_owned()),
-        (0, _) => Ok(()),
+    let has_passed = |suite: &&String| {
+        outcomes.iter().any(|test| test.suite == **suite && test.outcome == Outcome::Passed)
+    };
+    match (breaks.len(), whole.iter().find(|suite| !has_passed(suite))) {
+        (0, Some(suite)) => Err(format!("no test of the suite {suite} has passed")),
+        (0, None) if passed + excused == 0 => Err("no test has run".to_owned()),
+        (0, None) => Ok(()),
         _ => Err(format!(
             "programs of the release fail on this build. Repair the product, or list each test \
              with its reason in {}",
