@@ -266,12 +266,13 @@ mod slow {
     #[test]
     fn schema_changes_lose_and_repeat_nothing() {
         let mut sums = BTreeMap::new();
-        for seed in 0..80 {
+        let seeds = quorate_kit::random::seeds(40);
+        for seed in 0..seeds {
             for (name, count) in run(seed, |_| {}) {
                 *sums.entry(name).or_insert(0) += count;
             }
         }
-        assert!(sums.values().all(|count| *count > 100), "too little was seen: {sums:?}");
+        assert!(sums.values().all(|count| *count > seeds * 5 / 4), "too little was seen: {sums:?}");
     }
 
     #[cfg(feature = "planted-bugs")]

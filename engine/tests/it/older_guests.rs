@@ -197,9 +197,8 @@ fn run(seed: u64) -> [u32; 2] {
 
 #[test]
 fn an_older_guest_reads_and_writes_as_beside_a_node_without_suffixes() {
-    let seeds = std::env::var("QUORATE_SEEDS").map_or(30, |it| it.parse().unwrap());
     let mut counts = [0, 0];
-    for seed in 0..seeds {
+    for seed in 0..quorate_kit::random::seeds(30) {
         println!("seed {seed}");
         let [admitted, refused] = run(seed);
         counts = [counts[0] + admitted, counts[1] + refused];

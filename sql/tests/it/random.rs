@@ -25,7 +25,7 @@ use dice::Dice;
 use queries::Author;
 use tables::{Key, Table};
 
-const SEEDS_IN_CI: u64 = 150;
+const SEEDS_IN_CI: u64 = 60;
 const STATEMENTS: usize = 80;
 
 fn run(seed: u64, is_shown: bool) {

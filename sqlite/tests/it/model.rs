@@ -40,8 +40,7 @@ mod slow {
 
     #[test]
     fn random_statements_agree_with_a_plain_file() {
-        let seeds = std::env::var("QUORATE_SEEDS").map_or(12, |seeds| seeds.parse().unwrap());
-        for seed in 0..seeds {
+        for seed in 0..quorate_kit::random::seeds(12) {
             let (mut random, folder) = (Random::new(seed), tempfile::tempdir().unwrap());
             let database = alone(Options::default());
             let (page_size, vacuum) = ([512, 2048, 4096, 65536][seed as usize % 4], seed % 3);

@@ -37,10 +37,22 @@ struct Content {
 impl Content {
     /// The content as a process reads it.
     fn seen(&self) -> Vec<u8> {
-        let mut seen = self.on_disk.clone();
-        let newer = self.forgotten.iter().chain(&self.unsynced);
-        newer.for_each(|(at, sector)| put(&mut seen, *at, sector));
+        let mut seen = vec![0; self.on_disk.len()];
+        self.read(0, &mut seen).expect("the length is the file's");
         seen
+    }
+
+    /// A piece of it, or `None` if the file is too short.
+    fn read(&self, offset: usize, to: &mut [u8]) -> Option<()> {
+        let end = offset + to.len();
+        to.copy_from_slice(self.on_disk.get(offset..end)?);
+        for (at, sector) in self.forgotten.iter().chain(&self.unsynced) {
+            let shared = offset.max(*at)..end.min(at + sector.len());
+            if !shared.is_empty() {
+                put(to, shared.start - offset, &sector[shared.start - at..shared.end - at]);
+            }
+        }
+        Some(())
     }
 }
 
@@ -426,10 +438,8 @@ impl File for Handle {
     fn read(&self, offset: u64, to: &mut [u8]) -> io::Result<()> {
         let mut machine = self.0.machine();
         machine.avoid_trouble()?;
-        let seen = machine.files[&self.1].seen();
-        let from = seen.get(offset as usize..offset as usize + to.len());
-        to.copy_from_slice(from.ok_or(io::ErrorKind::UnexpectedEof)?);
-        Ok(())
+        let read = machine.files[&self.1].read(offset as usize, to);
+        read.ok_or(io::ErrorKind::UnexpectedEof.into())
     }
 
     fn write(&mut self, offset: u64, bytes: &[u8]) -> io::Result<()> {
@@ -449,9 +459,12 @@ impl File for Handle {
         let content = machine.files.get_mut(&self.1).unwrap();
         let end = offset as usize + bytes.len();
         content.on_disk.resize(content.on_disk.len().max(end), 0); // one that was cut short
+        let is_rewritten = |at: usize| {
+            at.checked_sub(offset as usize).is_some_and(|into| into < written && into % SECTOR == 0)
+        };
+        content.forgotten.retain(|(at, _)| !is_rewritten(*at));
         for (number, sector) in bytes[..written].chunks(SECTOR).enumerate() {
             let at = offset as usize + number * SECTOR;
-            content.forgotten.retain(|(forgotten, _)| *forgotten != at);
             content.unsynced.push((at, sector.to_vec()));
         }
         failed

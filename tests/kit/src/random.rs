@@ -148,3 +148,9 @@ pub fn mix(number: u64) -> u64 {
 pub fn spread(seed: u64) -> u64 {
     seed.wrapping_mul(GOLDEN) | 1
 }
+
+/// How many seeds a random test tries: `in_ci`, unless `QUORATE_SEEDS` asks for a longer run.
+pub fn seeds(in_ci: u64) -> u64 {
+    let asked = std::env::var("QUORATE_SEEDS").ok();
+    asked.map_or(in_ci, |text| text.parse().expect("QUORATE_SEEDS is a number"))
+}

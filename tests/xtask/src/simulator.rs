@@ -6,11 +6,9 @@ use std::process::Command;
 use crate::inputs::Tree;
 use crate::{crates, parts, process};
 
-/// The tests' build has the engine optimised and all invariants asserted. It lacks only these.
-const OPTIMISED: [&str; 2] = [
-    "--config=profile.test.package.quorate-replica.opt-level=1",
-    "--config=profile.test.package.quorate-simulation.opt-level=1",
-];
+/// The tests' build has the engine and the replica optimised, and all invariants asserted. It lacks
+/// only this. Level 1 would take generic functions from the unoptimised crates below.
+const OPTIMISED: &str = "--config=profile.test.package.quorate-simulation.opt-level=2";
 
 /// Seeds stay short enough to read out, and two runs of 100 000 still hardly ever meet.
 const FIRST_SEEDS: u128 = 1_000_000_000_000;
@@ -19,7 +17,7 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
     let mut build = process::cargo(&["build", "--profile=test", "--bin", "quorate-simulation"]);
     // With an example, cargo chooses the features that it does for tests.
     build.args(["--example", "judge_history"]).args(crates::as_tested()?);
-    process::run(build.args(OPTIMISED).envs(process::LEAN_BUILDS))?;
+    process::run(build.arg(OPTIMISED).envs(process::LEAN_BUILDS))?;
     start(&process::target().join("debug/quorate-simulation"), args)
 }
 

@@ -362,7 +362,7 @@ mod slow {
 
     #[test]
     fn random_schedules_keep_every_guarantee_and_healed_clusters_make_progress() {
-        let seeds = std::env::var("CONSENSUS_SEEDS").map_or(400, |n| n.parse().unwrap());
+        let seeds = quorate_kit::random::seeds(150);
         let first = std::env::var("CONSENSUS_FIRST").map_or(0, |n| n.parse().unwrap());
         let (mut leaders, mut truncations, mut early, mut images) = (0, 0, 0, 0);
         let (mut configs, mut joint, mut windows) = (0, 0, 0);

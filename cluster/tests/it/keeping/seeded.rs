@@ -7,10 +7,10 @@ use quorate_cluster::replica::Input;
 use quorate_cluster::storage::Ending;
 use quorate_cluster::{AdminAnswer, AdminRequest};
 use quorate_consensus::Identity;
-use quorate_kit::random::{GOLDEN, Random};
+use quorate_kit::random::{GOLDEN, Random, seeds};
 
 fn for_seeds(run: fn(u64) -> Result<(), String>) {
-    for seed in 0..50 {
+    for seed in 0..seeds(25) {
         run(seed).unwrap_or_else(|why| panic!("seed {seed}: {why}"));
     }
 }

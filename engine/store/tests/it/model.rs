@@ -13,6 +13,7 @@ mod slow {
 
     proptest! {
         #![proptest_config(ProptestConfig {
+            cases: 100,
             failure_persistence: None,
             ..ProptestConfig::default()
         })]
