@@ -76,7 +76,7 @@ def test_the_type_decides_what_is_stored_of_a_validators_own_changes(
         stage: Stage = Stage.EVEN
         text: str | None = "a"
         secret: SecretStr = SecretStr("a")
-        digest: bytes = b"a"
+        digest: bytes = Field(default_factory=lambda: b"a")
 
         @model_validator(mode="after")
         def advance(self) -> Self:
