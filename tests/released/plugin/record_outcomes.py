@@ -4,8 +4,10 @@ how each test ended as a line of JSON. The last line, ``null``, shows that pytes
 
 from __future__ import annotations
 
+import gc
 import json
 import re
+from collections.abc import Generator
 from pathlib import Path
 
 import pytest
@@ -24,6 +26,18 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     number, count = map(int, config.getoption("share").split("/"))
     own = sorted({item.path for item in items})[number - 1 :: count]
     items[:] = [item for item in items if item.path in own]
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport() -> Generator[None, pytest.TestReport, pytest.TestReport]:
+    """The report of a failure parses source, which crashes Python 3.11 if a finalizer runs then."""
+    was_enabled = gc.isenabled()
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        if was_enabled:
+            gc.enable()
 
 
 class Recorder:
