@@ -117,6 +117,25 @@ fn an_older_release_is_not_taken_for_stalled_and_is_left_by_a_final_claim() {
 }
 
 #[test]
+fn a_win_is_used_although_the_peer_is_back() {
+    let mut mini = mini_pair();
+    let leader = mini.leader().unwrap();
+    // The arbiter stores a claim late. Its bytes come from a twin in which the claim was in time.
+    let mut twin = mini_pair();
+    twin.hold(|_, _, _| true);
+    twin.run_only(&[leader], 1_500);
+    assert_eq!(voters(&twin, leader), 1);
+    mini.register = twin.register;
+    // The peer fails again before it has stored another entry.
+    mini.hold(|_, _, message| has_entries(message));
+    mini.run(STALLED_MS);
+    mini.cut(0, 1);
+    mini.run(1_000);
+    assert_eq!(voters(&mini, leader), 1);
+    mini.commit(leader, "without the other");
+}
+
+#[test]
 fn the_claim_of_a_node_that_hears_nothing_is_taken_over() {
     for deaf in [0, 1] {
         let mut mini = mini_pair();

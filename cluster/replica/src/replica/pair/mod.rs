@@ -171,12 +171,13 @@ impl Pairing {
         if needs_image || is_stuck_peer(view, peer) || view.is_stalled(peer) {
             return true;
         }
-        if core.leader().is_some() {
-            return false;
-        }
-        // The peer cannot claim any more, and being heard does not show that it hears this node.
+        // A win is used even if the peer is back. Otherwise the pair would need a new generation,
+        // which neither node could claim until both have stored it.
         if node.register.own().is_some_and(|record| core.has_won(&record.round)) {
             return true;
+        }
+        if core.leader().is_some() {
+            return false;
         }
         let Pairing { started_at, broke, .. } = *self;
         let missed_at = match (heard_at(node, peer), broke) {
