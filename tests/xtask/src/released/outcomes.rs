@@ -1,6 +1,5 @@
 //! How each test ended, as pytest's plugin `record_outcomes` wrote it.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::{fmt, fs};
 
@@ -27,9 +26,9 @@ pub(super) enum Outcome {
     Failed(String),
 }
 
-/// By suite and name.
+/// In the order in which they ran. Second tries need it, since the tests of a file can share state.
 #[derive(Debug, Default)]
-pub(super) struct Outcomes(BTreeMap<(String, String), Test>);
+pub(super) struct Outcomes(Vec<Test>);
 
 impl Outcomes {
     /// None unless pytest came to its end. A test may have made it exit with 0.
@@ -54,31 +53,39 @@ impl Outcomes {
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &Test> {
-        self.0.values()
+        self.0.iter()
     }
 
     pub(super) fn add(&mut self, more: Outcomes) {
-        more.0.into_values().for_each(|test| self.insert(test));
+        more.0.into_iter().for_each(|test| self.insert(test));
     }
 
     /// A test that is skipped in its second try has still failed.
     pub(super) fn add_second_tries(&mut self, tries: Outcomes) {
-        for (key, mut test) in tries.0 {
+        for mut test in tries.0 {
             match test.outcome {
                 Outcome::Passed => test.outcome = Outcome::PassedAgain,
                 Outcome::Skipped(_) => continue,
                 _ => {}
             }
-            self.0.insert(key, test);
+            match self.find(&test) {
+                Some(first_try) => *first_try = test,
+                None => self.0.push(test),
+            }
         }
     }
 
     /// A test is reported again if its teardown fails. The first failure counts.
     fn insert(&mut self, test: Test) {
-        let key = (test.suite.clone(), test.name.clone());
-        if self.0.get(&key).is_none_or(|known| known.errors().is_none()) {
-            self.0.insert(key, test);
+        match self.find(&test) {
+            Some(known) if known.errors().is_some() => {}
+            Some(known) => *known = test,
+            None => self.0.push(test),
         }
+    }
+
+    fn find(&mut self, test: &Test) -> Option<&mut Test> {
+        self.0.iter_mut().find(|known| known.suite == test.suite && known.name == test.name)
     }
 }
 
@@ -122,6 +129,13 @@ mod tests {
     #[test]
     fn a_list_without_its_last_line_is_no_result() {
         assert!(Outcomes::parse("c", "{\"name\": \"t\", \"outcome\": \"passed\"}\n").is_none());
+    }
+
+    #[test]
+    fn tests_keep_the_order_in_which_they_ran() {
+        let lines = "{\"name\": \"b\"}\n{\"name\": \"a\"}\nnull\n";
+        let outcomes = Outcomes::parse("c", lines).unwrap();
+        assert!(outcomes.iter().map(|test| &test.name).eq(["b", "a"]));
     }
 
     #[test]
