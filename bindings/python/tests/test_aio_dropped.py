@@ -51,6 +51,34 @@ async def clean_up_in_a_new_task() -> None:
         await asyncio.gather(asyncio.sleep(0.01))
 
 
+@pytest.mark.parametrize("is_run", [False, True])
+def test_a_conflict_that_a_cancellation_hides_is_reported(
+    is_run: bool, caplog: pytest.LogCaptureFixture
+) -> None:
+    """After a failed commit the task lets the others run, and may be cancelled just then."""
+
+    async def lose(tx: quorate.Transaction) -> None:
+        add(tx)
+        blocking.run(add)
+        db._requests.turn_ends = 0
+        asyncio.get_running_loop().call_soon(tasks[0].cancel)
+
+    async def lose_in_block() -> None:
+        async with db.transaction() as tx:
+            await lose(tx)
+
+    async def main() -> None:
+        tasks.append(asyncio.create_task(db.run(lose) if is_run else lose_in_block()))
+        while not tasks[0].done():
+            await asyncio.sleep(0.001)
+
+    with quorate.open("d", SCHEMA) as blocking:
+        blocking.sql("INSERT INTO Kv VALUES (0, 0)")
+        db, tasks = aio.Database(blocking), list[asyncio.Task[Any]]()
+        asyncio.run(main())
+    assert (tasks[0].cancelled(), reported(caplog)) == (True, 1)
+
+
 @pytest.mark.parametrize("seed", range(12))
 def test_each_write_at_the_end_of_a_loop_is_stored_or_reported(
     seed: int, tmp_path: Path, caplog: pytest.LogCaptureFixture

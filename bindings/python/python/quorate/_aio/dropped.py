@@ -19,11 +19,14 @@ from collections.abc import Callable
 from functools import partial
 from typing import TypeVar
 
-from .._errors import InDoubtError
+from .._errors import AnswerLostError, InDoubtError, NotEverywhereError
 
 T = TypeVar("T")
 
 _log = logging.getLogger("quorate")
+
+#: After these errors a request is not dropped.
+MAY_BE_STORED = (InDoubtError, NotEverywhereError, AnswerLostError)
 
 #: The libraries whose callbacks on a task wait for it, as in ``gather`` and task groups. The
 #: application's own callbacks, such as ``tasks.discard``, only keep the books.
@@ -47,7 +50,7 @@ class Request:
         """Runs its last step, which sets ``is_done`` if it succeeds."""
         try:
             return work()
-        except InDoubtError:
+        except MAY_BE_STORED:
             self.is_done = True
             raise
         finally:

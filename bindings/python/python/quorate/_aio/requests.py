@@ -21,7 +21,7 @@ from .._errors import BusyError, CommitError, ConflictError, Error, ForkedError,
 from .._loops import Loop, Threads, Unawaited, here
 from .._native import Committed, Ticket, Transaction
 from .deadlines import Deadline, Outage
-from .dropped import Cancellations, Commit, Request
+from .dropped import MAY_BE_STORED, Cancellations, Commit, Request
 from .jobs import Job, Run
 from .turns import Turns
 
@@ -107,11 +107,21 @@ class Requests:
                 self.note_cancelled(request := Commit())
                 await self._unawaited.leave(self.waits, partial(request.wait, ticket.wait))
                 raise
-        except Error:
-            await self.give_turn()  # the task may try again at once
+        except Error as error:
+            await self._give_turn_after(error)
             raise
         await self.give_turn()
         return committed
+
+    async def _give_turn_after(self, error: Error) -> None:
+        """The task may try its commit again at once. A cancellation here hides the error."""
+        try:
+            await self.give_turn()
+        except asyncio.CancelledError:
+            self.note_cancelled(request := Request())
+            request.is_done = isinstance(error, MAY_BE_STORED)
+            request.end()
+            raise
 
     async def _commit_in_thread(
         self, tx: Transaction, everywhere: bool, limit: float | None
