@@ -23,11 +23,15 @@ impl Site {
     }
 
     fn start_with(freshness: Freshness, tweak: Tweak) -> Self {
+        Self::open(freshness, tweak, true)
+    }
+
+    fn open(freshness: Freshness, tweak: Tweak, uses_relays: bool) -> Self {
         let (addresses, name) = (free_addresses(3), new_name());
         let relays = [Relay::to(&addresses[0]), Relay::to(&addresses[1])];
         let relayed = vec![relays[0].addr(), relays[1].addr(), addresses[2].clone()];
         let nodes = side_by_side(0..3, |id| {
-            let list = if id == 2 { &relayed } else { &addresses };
+            let list = if id == 2 && uses_relays { &relayed } else { &addresses };
             // The last node never leads.
             let options = Options::from(tweak(params(list, &[2, 2, 1], id))).freshness(freshness);
             counters::open(if id == 2 { options.shared(&name) } else { options }).unwrap()
@@ -219,10 +223,13 @@ fn a_node_that_ends_gives_up_its_workers_locks_but_not_its_guests() {
 
 fn locks_at_the_end(detaches: bool) {
     // An election would end the guest's lock too.
-    let mut site = Site::start_with(Freshness::Local, |mut params| {
+    let patient: Tweak = |mut params| {
         (params.election_timeout_ms, params.departed_after_ms) = (20_000, 20_000);
         params
-    });
+    };
+    // A relay can pass on the end of one connection before the last letter on the other. The letter
+    // is then lost, and the worker's lock ends only by its silence.
+    let mut site = Site::open(Freshness::Local, patient, false);
     let guest = GuestOptions::default().with_addresses([""; 0]);
     let clients = [attach(&site.name), Database::visit(&site.address, guest).unwrap()];
     let _locks = [(&clients[0], "worker"), (&clients[1], "guest")].map(|(db, key)| {
