@@ -53,6 +53,8 @@ pub struct Handover {
     pub effort_us: u64,
     /// It writes local classes, and so never gets an id.
     pub is_local: bool,
+    /// Its transaction runs again after a conflict.
+    pub is_retry: bool,
     /// Stands for the id that the owner will give it.
     provisional: TransactionId,
     /// The lineage of its snapshot, unless it depends on local records.
@@ -246,6 +248,7 @@ pub(crate) fn hand_over(
         parcel: parcel.encode().into(),
         effort_us: crate::effort_us(parcel.write_set),
         is_local,
+        is_retry: parcel.retries.attempts > 0,
         provisional: id,
         portable_from: (!is_local && parcel.local_reads.is_empty()).then_some(parcel.lineage),
         _transit: Arc::clone(&transit),

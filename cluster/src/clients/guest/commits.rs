@@ -100,6 +100,14 @@ pub(super) struct Waiting {
 pub(super) struct Place(Arc<Waiting>, usize);
 
 impl Commit {
+    /// True if its transaction runs again after a conflict.
+    pub(super) fn is_retry(&self) -> bool {
+        match &self.body {
+            Body::Submission(submission) => submission.attempts > 0,
+            Body::Parcel(handover) => handover.is_retry,
+        }
+    }
+
     pub(super) fn new(body: Body, options: CommitOptions, place: Place) -> (Self, Arc<Ticket>) {
         let slot = Slot::new();
         let ticket = Arc::new(Ticket { slot, name: Mutex::default(), named: Condvar::new() });

@@ -28,6 +28,10 @@ use crate::wire::guest::{Answer, FromGuest, Request};
 /// requests that older nodes take; their services answer at once.
 const GUEST_COMMITS_MAX: usize = 256;
 
+/// So many slots are only for retries. Commits that wait in line at a hot record keep their slots,
+/// and the one whose turn has come must find one.
+const FOR_RETRIES: usize = 32;
+
 /// The pause before a request follows one that got nowhere.
 const AGAIN: Duration = Duration::from_millis(100);
 
@@ -110,8 +114,11 @@ impl InFlight {
     }
 
     pub(super) fn add(&mut self, pending: Pending) {
-        if pending.lane() == Lane::Commits {
-            return self.queued.push_back(pending);
+        if let Reply::Commit(commit) = &pending.reply {
+            if !commit.is_retry() || self.open_commits >= self.room() {
+                return self.queued.push_back(pending);
+            }
+            self.open_commits += 1;
         }
         self.newest += 1;
         self.open.insert(self.newest, pending);
@@ -173,9 +180,12 @@ impl InFlight {
         Ok(())
     }
 
+    fn room(&self) -> usize {
+        if self.owner.is_some() { COMMITS_MAX } else { GUEST_COMMITS_MAX }
+    }
+
     fn open_queued(&mut self) {
-        let room = if self.owner.is_some() { COMMITS_MAX } else { GUEST_COMMITS_MAX };
-        while self.open_commits < room
+        while self.open_commits < self.room() - FOR_RETRIES
             && let Some(mut pending) = self.queued.pop_front()
         {
             pending.patience = queued_deadline(&pending, self.moved_at + self.timeout);

@@ -11,7 +11,7 @@ import inspect
 import random
 import threading
 from abc import ABC, abstractmethod
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from time import monotonic, thread_time
 from types import CoroutineType, GeneratorType
 from typing import Any, Generic, TypeVar
@@ -24,6 +24,7 @@ from .._results import Result
 from .._statements import Parameters
 from .deadlines import Deadline
 from .dropped import Request
+from .places import Places
 
 T = TypeVar("T")
 
@@ -33,6 +34,9 @@ _STARTS = 3
 #: A statement that takes so many seconds of processor time is completed in its thread.
 _LONG = 0.01
 
+#: After so many conflicts a body runs again only with a place in line.
+_LOSSES_WITHOUT_PLACE = 2
+
 #: A body that has lost more often than this gets no turns from the leader, so it backs off.
 _EAGER_LOSSES = 8
 
@@ -41,6 +45,8 @@ class Job(Request, ABC, Generic[T]):
     """One task uses it, and lends it to one thread at a time."""
 
     result: T
+    #: True if its commits may wait in line at a hot record: see ``places``.
+    has_place = False
 
     def __init__(self, native: _native.Database, deadline: Deadline) -> None:
         self.native = native
@@ -55,6 +61,10 @@ class Job(Request, ABC, Generic[T]):
 
     def start_confirmation(self) -> Ticket[bool] | None:
         """A ticket for the freshness that all its starts need."""
+        return None
+
+    def wait_for_place(self) -> Awaitable[None] | None:
+        """What to await before its next start."""
         return None
 
     def pause(self) -> float:
@@ -118,6 +128,8 @@ class Job(Request, ABC, Generic[T]):
 class Run(Job[T]):
     """``Database.run``. A plain body may block, so it never runs on the loop."""
 
+    places: Places
+
     def __init__(
         self,
         native: _native.Database,
@@ -146,13 +158,20 @@ class Run(Job[T]):
     def start_confirmation(self) -> Ticket[bool] | None:
         return _native.start_confirmation(self.native, None)
 
+    def wait_for_place(self) -> Awaitable[None] | None:
+        self.has_place = self.places.take(self)
+        if self.has_place or self._losses < _LOSSES_WITHOUT_PLACE:
+            return None
+        self.has_place = True  # by the time of its next start
+        return self.places.wait(self)
+
     def pause(self) -> float:
         late = self._losses - _EAGER_LOSSES
         return random.uniform(0, min(late * 0.0005, 0.005)) if late > 0 else 0.0
 
     def call_body(self, tx: Transaction) -> Any:
         """The body's result, or its coroutine."""
-        if self._attempts > 1:
+        if self._attempts > 1 and self.has_place:
             self._series = tx._will_retry(self._series, self._losses)
         result = self._body(tx)
         if isinstance(result, GeneratorType):
@@ -215,7 +234,6 @@ class Sql(Job[Result]):
         freshness: str | int | None = None,
     ) -> None:
         super().__init__(native, deadline)
-        self.text = text
         self.statement = _native.Statement(native, text, parameters, freshness)
         self._freshness = freshness
 

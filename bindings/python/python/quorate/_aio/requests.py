@@ -17,13 +17,13 @@ from typing import Any, TypeVar, cast
 
 from .. import _native
 from .._database import Database
-from .._errors import BusyError, CommitError, ConflictError, Error, ForkedError, ThreadError
+from .._errors import BusyError, ConflictError, Error, ForkedError, ThreadError
 from .._loops import Loop, Threads, Unawaited, here
 from .._native import Committed, Ticket, Transaction
 from .deadlines import Deadline, Outage
 from .dropped import MAY_BE_STORED, Cancellations, Commit, Request
 from .jobs import Job, Run
-from .turns import Turns
+from .places import Places
 
 T = TypeVar("T")
 
@@ -42,6 +42,9 @@ _LOOK = 2.0
 #: How many seconds ``close`` waits for abandoned work where there is no ``timeout``.
 _CLOSE_WAIT = 10.0
 
+#: Jobs with a place are few, and must not queue for the room when their turn has come.
+_NO_ROOM = contextlib.nullcontext()
+
 _end_block = Transaction.__exit__
 
 
@@ -59,7 +62,8 @@ class Requests:
         self.turn_ends = 0.0
         self.outage = Outage()
         self._unawaited = Unawaited()
-        self._loops = weakref.WeakKeyDictionary[Loop, tuple[asyncio.Semaphore, Turns]]()
+        self._rooms = weakref.WeakKeyDictionary[Loop, asyncio.Semaphore]()
+        self._places = weakref.WeakKeyDictionary[Loop, Places]()
         self._cancellations = weakref.WeakKeyDictionary[Loop, Cancellations]()
 
     async def native(self) -> _native.Database:
@@ -139,9 +143,20 @@ class Requests:
         self._cancellations.setdefault(here(), Cancellations()).note(request)
 
     async def run(self, job: Run[T]) -> T:
-        await self.finish(job, self.waits)
+        if (places := self._places.get(loop := here())) is None:
+            places = self._places[loop] = Places()
+        job.places = places
         try:
-            while job.is_async:
+            await self.finish(job, self.waits)
+            return await self._run_coroutine(job) if job.is_async else job.result
+        finally:
+            places.leave(job)
+
+    async def _run_coroutine(self, job: Run[T]) -> T:
+        try:
+            while True:
+                if wait := job.wait_for_place():
+                    await wait
                 try:
                     return await self._await_body(job)
                 except ConflictError as conflict:
@@ -152,7 +167,6 @@ class Requests:
                 self.note_cancelled(job)
                 job.end()
             raise
-        return job.result
 
     async def _await_body(self, job: Run[T]) -> T:
         """It takes no place in the room, since its body may await further jobs."""
@@ -172,32 +186,22 @@ class Requests:
     async def finish(self, job: Job[Any], threads: Threads) -> None:
         """Gives the job its result. ``threads`` run its blocking form."""
         loop = here()
-        if (shared := self._loops.get(loop)) is None:
-            shared = self._loops[loop] = asyncio.Semaphore(_JOBS), Turns()
-        room, turns = shared
-        place, is_blocking = None, False
+        if (room := self._rooms.get(loop)) is None:
+            room = self._rooms[loop] = asyncio.Semaphore(_JOBS)
+        is_blocking = False
         try:
             await self.give_turn()
             # Before the room, so that the waits of all jobs run at the same time.
             if (confirmation := job.start_confirmation()) is not None:
                 await self.redeem_begin(confirmation)
                 job.deadline.waited = monotonic() - job.deadline.start
-            if turns.contests:
-                place = turns.enter(job)
-            while job.is_due and not is_blocking:
-                if place and place.turn:
-                    await place.turn  # outside of the room, which a long line would fill
-                async with room:
-                    while job.is_due and job.starts_left > 0:
-                        await self._try(job, loop)
-                        if job.is_due and (place := turns.retry(job, place)) and place.turn:
-                            break
-                    else:
-                        is_blocking = job.is_due
-            if is_blocking:
+            while job.is_due and job.starts_left > 0:
+                if wait := job.wait_for_place():
+                    await wait  # outside of the room, which a burst would fill
+                async with _NO_ROOM if job.has_place else room:
+                    await self._try(job, loop)
+            if is_blocking := job.is_due:
                 await self._unawaited.call(threads, partial(job.finish_with, job.block))
-            if place:
-                place.succeed(is_blocking)
         except asyncio.CancelledError:
             job.abandon()
             self.note_cancelled(job)
@@ -209,12 +213,7 @@ class Requests:
         except Error as error:
             with contextlib.suppress(ForkedError):
                 self.outage.note(job.native, error)
-            if place and isinstance(error, CommitError):
-                place.open_line()  # or each statement in it would fail only after the one before
             raise
-        finally:
-            if place:
-                turns.leave(place)
 
     async def _try(self, job: Job[Any], loop: Loop) -> None:
         job.starts_left -= 1
