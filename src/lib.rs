@@ -201,7 +201,7 @@ pub use quorate_cluster::{LOCK_SERVICE, LeaderLock, LockError, LockHolder, LockS
 #[doc(hidden)]
 pub use quorate_cluster::{NodePosition, NodeSchema, StatementInfo, arbiter};
 #[doc(hidden)]
-pub use quorate_engine::{Remedy, Written, message, released_texts};
+pub use quorate_engine::{GapCount, Remedy, Written, classes_to_read, message, released_texts};
 #[doc(hidden)]
 pub use {
     quorate_cluster::printable, quorate_engine::MemoryBudget, quorate_engine::MultiplyHasher,

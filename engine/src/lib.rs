@@ -102,6 +102,8 @@ pub use quorate_store::refuse_memory;
 #[doc(hidden)]
 pub use reserve::{Remedy, RemedyRule, Written};
 pub use ring::Ring;
+#[doc(hidden)]
+pub use schema_change::{GapCount, classes_to_read};
 pub use statistics::{ClassStatistics, Counted, IndexStatistics, Statistics};
 pub use tasks::wake_task;
 #[doc(hidden)]

@@ -30,6 +30,8 @@ mod fold;
 mod key;
 mod now;
 mod plane;
+#[cfg(feature = "planted-bugs")]
+mod planted;
 mod record;
 mod suffix;
 mod text_type;
@@ -37,11 +39,15 @@ pub mod typed;
 mod value;
 
 pub use bytes::Malformed;
-#[doc(hidden)]
-pub use change::applied::{LeftOut, SchemaPlan};
 pub use change::diff::{Effect, SchemaChange, SchemaDiff};
 pub use change::editor::{EditError, Editor, NewIndex};
 pub use change::evolution::ClassEvolution;
+#[doc(hidden)]
+pub use change::{
+    applied::{LeftOut, PlanOptions, SchemaPlan},
+    evolution::Gap,
+    omissions::Omissions,
+};
 pub use ddl::{MAX_DDL_BYTES, SchemaError, SchemaErrors, is_name_char};
 pub use decimal::{MAX_DECIMAL_DIGITS, compare_decimals};
 pub use derived::{IndexForm, MAX_INDEXED_ELEMENTS};

@@ -36,6 +36,7 @@ mod manual {}
 
 mod addresses;
 mod allowance;
+mod apply;
 mod atomic;
 mod attempts;
 mod bounds;
@@ -116,11 +117,14 @@ pub use rows::{Column, Row, Rows};
 pub use series::{Series, Values};
 pub use session::Session;
 pub use tables::{IndexInfo, TableInfo};
-#[doc(hidden)]
-pub use tables::{declared_text_type, plan_schema};
 pub use tokens::{is_complete, quote_name, split};
 pub use value::{Params, SqlValue};
 #[doc(hidden)]
 pub use vtab::drop_modules;
 #[doc(hidden)]
 pub use {addresses::address_value, convert::boolean_word, typing::Compared};
+#[doc(hidden)]
+pub use {
+    apply::{Planned, Records, SchemaApply, plan_schema},
+    tables::declared_text_type,
+};

@@ -7,9 +7,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
 
-use quorate::schema::{
-    ClassDef, ClassId, FieldDef, FieldId, IndexDef, IndexForm, SchemaPlan, TextType, Type,
-};
+use quorate::schema::{ClassDef, ClassId, FieldDef, FieldId, IndexDef, IndexForm, TextType, Type};
 use quorate::{Database, Dictionary, Lookup, Value};
 
 use crate::casefold::CASEFOLD;
@@ -271,34 +269,6 @@ pub(crate) fn is_internal(class: &str) -> bool {
     INTERNAL.contains(&class)
         || class.eq_ignore_ascii_case(quorate::REVOKED_CLASS)
         || HIDDEN.iter().any(|name| name.eq_ignore_ascii_case(class))
-}
-
-/// The plan for applying `schema` to `data`, and its warnings. It is made here, since it spares the
-/// classes that belong to Quorate itself.
-pub fn plan_schema(data: &Dictionary, schema: &Dictionary) -> (SchemaPlan, Vec<String>) {
-    const NAMED_MAX: usize = 8;
-    let mut plan = data.plan_for(schema);
-    if let Some(class) = plan.losers.iter().find(|it| is_internal(it)).cloned() {
-        plan.refuse(&class, "it belongs to Quorate itself; remove that `drop`".to_owned());
-    }
-    let (given, own) = (schema.name(), data.name());
-    let other_name = (given != own)
-        .then(|| format!("the schema declares the database {given}, but this one is {own}"));
-    let left_out = plan.left_out.iter().filter(|it| !is_internal(&it.owner));
-    let mut names: Vec<String> = left_out.map(ToString::to_string).collect();
-    if names.len() > NAMED_MAX {
-        let more = names.split_off(NAMED_MAX).len();
-        names.push(format!("and {more} more"));
-    }
-    let kept = (!names.is_empty()).then(|| {
-        format!(
-            "the database keeps {}, which the schema leaves out. To remove a class or field, name \
-             it in a `drop`; for an index that no schema file declares, run DROP INDEX",
-            names.join(", ")
-        )
-    });
-    let older = crate::define::of_older_releases(data, schema).filter(|_| plan.has_changes());
-    (plan, other_name.into_iter().chain(kept).chain(older.map(str::to_owned)).collect())
 }
 
 impl Table {

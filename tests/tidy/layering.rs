@@ -46,7 +46,7 @@ const LAYERS: &[Layer] = &[
     },
     Layer {
         folder: "schema/",
-        ours: &["quorate-forks", "quorate-schema-derive"],
+        ours: &["quorate-forks", "quorate-planted", "quorate-schema-derive"],
         foreign: None,
         words: &[
             ("quorate_engine", NO_STORE),

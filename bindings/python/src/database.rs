@@ -359,9 +359,10 @@ impl Database {
         })
     }
 
-    /// Internal: the first declaration of a program that the database lacks or has otherwise.
-    fn unmet(&self, py: Python<'_>, program: &Dictionary) -> PyResult<Option<String>> {
-        Ok(crate::unmet::first(&program.schema, self.get(py)?.dictionary()))
+    /// Internal: admits a worker's or guest's schema, or says why it does not fit.
+    fn admit(&self, py: Python<'_>, program: &Dictionary) -> PyResult<Option<String>> {
+        let (inner, program) = (self.get(py)?, Arc::clone(&program.schema));
+        Ok(patiently(py, move || inner.admit_schema(&program))?.or_raise(py)?.err())
     }
 
     /// The newest log index that a transaction on this node sees.

@@ -58,7 +58,6 @@ mod table;
 mod text_types;
 mod tickets;
 mod transaction;
-mod unmet;
 mod values;
 mod waiting;
 mod wakeups;

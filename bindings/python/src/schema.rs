@@ -17,7 +17,7 @@ use crate::errors::{OrRaise, in_schema};
 #[pyclass(frozen, weakref, module = "quorate")]
 pub(crate) struct Dictionary {
     pub(crate) schema: Arc<Schema>,
-    text: String,
+    pub(crate) text: String,
 }
 
 #[pymethods]

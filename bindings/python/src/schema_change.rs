@@ -2,7 +2,8 @@
 
 use pyo3::prelude::*;
 use quorate::schema::SchemaPlan;
-use quorate::{Freshness, SchemaChangeError};
+use quorate::{Dictionary as Schema, Freshness, SchemaChangeError};
+use quorate_sql::{Planned, SchemaApply};
 
 use crate::database::Database;
 use crate::errors::{OrRaise, Raise, detailed, error, no_quorum, with_cause};
@@ -13,28 +14,41 @@ use crate::waiting::patiently;
 /// How often the plan is made again because another change came first.
 const PLANS_MAX: usize = 5;
 
-/// Returns the difference, which is empty if there is none, and the warnings.
+/// Returns the difference, which is empty if there is none. `warn` is called before the change.
 #[pyfunction]
 pub(crate) fn apply_schema(
     py: Python<'_>,
     database: &Database,
     schema: &Dictionary,
     dry_run: bool,
-) -> PyResult<(String, Vec<String>)> {
+    warn: &Bound<'_, PyAny>,
+) -> PyResult<String> {
+    let mut run = SchemaApply::new(Schema::clone(&schema.schema), &schema.text, dry_run);
     for _ in 0..PLANS_MAX {
         freshness::wait(py, database.confirm(py, Some(Freshness::Linearizable))?)?;
-        let (inner, schema) = (database.get(py)?, schema.schema.clone());
-        let (plan, warnings, applied) = patiently(py, move || {
-            let from = inner.dictionary();
-            let (plan, warnings) = quorate_sql::plan_schema(from, &schema);
-            let applied = if dry_run { Ok(()) } else { inner.apply_schema(from, &plan).map(drop) };
-            (plan, warnings, applied)
+        let inner = database.get(py)?;
+        let (mut planned_run, from, planned) = patiently(py, move || {
+            let from = inner.dictionary().clone();
+            let planned = run.plan(&from, &|_| Ok(quorate::Database::clone(&inner)));
+            (run, from, planned)
         })?;
+        let Planned { plan, warnings, refusal, .. } = planned;
         refuse_misfit(py, &plan)?;
+        for warning in warnings {
+            warn.call1((warning,))?;
+        }
+        refusal.map_or(Ok(()), Err).or_raise(py)?;
+        let difference = if plan.has_changes() { plan.diff.to_string() } else { String::new() };
+        if dry_run {
+            return Ok(difference);
+        }
+        let inner = database.get(py)?;
+        let applied;
+        (applied, run) =
+            patiently(py, move || (planned_run.apply(&inner, &from, &plan), planned_run))?;
         match applied {
-            Ok(()) if plan.has_changes() => return Ok((plan.diff.to_string(), warnings)),
-            Ok(()) => return Ok((String::new(), warnings)),
-            Err(SchemaChangeError::Stale) => {}
+            Ok(true) => return Ok(difference),
+            Ok(false) | Err(SchemaChangeError::Stale) => {}
             Err(failure) => return Err(failure.raise(py)),
         }
     }
@@ -44,7 +58,7 @@ pub(crate) fn apply_schema(
 /// Raises as `apply_schema` would for a database with the schema text `data`.
 #[pyfunction]
 pub(crate) fn expect_applicable(py: Python<'_>, data: &str, schema: &Dictionary) -> PyResult<()> {
-    let data = quorate::Dictionary::parse_kept(data).or_raise(py)?;
+    let data = Schema::parse_kept(data).or_raise(py)?;
     refuse_misfit(py, &quorate_sql::plan_schema(&data, &schema.schema).0)
 }
 

@@ -6,13 +6,14 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use quorate::schema::SchemaPlan;
-use quorate::{Database, Dictionary, SchemaChangeError};
+use quorate::{Database, SchemaChangeError};
+use quorate_sql::{Planned, SchemaApply};
 
 use super::wanted::Wanted;
 use crate::failure::{Failure, USAGE, status};
+use crate::output;
 use crate::source::{self, Node};
 use crate::terminal::fitted;
-use crate::{SUCCESS, output};
 
 /// How often the plan is made again because another change came first.
 const PLANS_MAX: usize = 5;
@@ -28,7 +29,7 @@ pub(crate) struct ApplyOptions {
     #[arg(value_name = "SCHEMA")]
     schema: OsString,
 
-    /// Show the changes, and make none
+    /// Show the changes and check the records, but change nothing
     #[arg(long)]
     dry_run: bool,
 
@@ -53,20 +54,20 @@ pub(super) fn apply(options: &ApplyOptions, program: &[OsString]) -> u8 {
             return USAGE;
         }
     };
-    let database = match open(options) {
+    let database = match open(options, Vec::new()) {
         Ok(database) => database,
         Err(failure) => return failure.show(),
     };
     wanted.fit_to(database.dictionary(), &options.schema, program);
-    if options.dry_run { rehearse(&database, &wanted) } else { status(change(&database, &wanted)) }
+    status(change(&database, &wanted, options))
 }
 
-/// A guest copies no records, since it only needs the schema.
-fn open(options: &ApplyOptions) -> Result<Database, Failure> {
+/// A guest copies only the records of these classes.
+fn open(options: &ApplyOptions, classes: Vec<String>) -> Result<Database, Failure> {
     let database = match (&options.attach, source::address(&options.node)) {
         (Some(name), _) => source::attach(name, &options.node, options.dry_run)?,
         (None, address) => {
-            let guest = options.node.guest_options()?.with_classes([""; 0]);
+            let guest = options.node.guest_options()?.with_classes(classes);
             let address = address.expect("the caller has checked that a node is named");
             Database::visit(&address, guest.with_read_only(options.dry_run))
                 .map_err(Failure::new)?
@@ -76,30 +77,30 @@ fn open(options: &ApplyOptions) -> Result<Database, Failure> {
     Ok(database)
 }
 
-fn rehearse(database: &Database, wanted: &Wanted) -> u8 {
-    match show(database.dictionary(), wanted) {
-        Ok(plan) if plan.has_changes() => {
-            output::line("\nNothing was changed. Run it without --dry-run to make these changes.");
-            SUCCESS
-        }
-        shown => status(shown.map(drop)),
-    }
-}
-
-fn change(database: &Database, wanted: &Wanted) -> Result<(), Failure> {
+fn change(database: &Database, wanted: &Wanted, options: &ApplyOptions) -> Result<(), Failure> {
+    let mut run = SchemaApply::new(wanted.schema.clone(), &wanted.text, options.dry_run);
+    let records = |classes| match options.attach {
+        Some(_) => Ok(database.clone()),
+        None => open(options, classes).map_err(|failure| failure.message),
+    };
     for _ in 0..PLANS_MAX {
         let from = database.dictionary();
-        let plan = show(from, wanted)?;
+        let plan = show(run.plan(from, &records), wanted)?;
         if !plan.has_changes() {
             return Ok(());
         }
+        if options.dry_run {
+            output::line("\nNothing was changed. Run it without --dry-run to make these changes.");
+            return Ok(());
+        }
         let start = Instant::now();
-        match with_progress(start, || database.apply_schema(from, &plan)) {
-            Ok(_) => {
+        match with_progress(start, || run.apply(database, from, &plan)) {
+            Ok(true) => {
                 let seconds = start.elapsed().as_secs_f64();
                 output::line(&format!("\nThe schema was changed in {seconds:.1} s."));
                 return Ok(());
             }
+            Ok(false) => output::note("note: that was refused, so the change is planned again"),
             Err(SchemaChangeError::Stale) => {
                 output::note("note: another change came first, so the schemas are compared again");
                 source::catch_up(database);
@@ -111,8 +112,8 @@ fn change(database: &Database, wanted: &Wanted) -> Result<(), Failure> {
 }
 
 /// Prints the difference, and fails if it is refused.
-fn show(from: &Dictionary, wanted: &Wanted) -> Result<SchemaPlan, Failure> {
-    let (plan, warnings) = quorate_sql::plan_schema(from, &wanted.schema);
+fn show(planned: Planned, wanted: &Wanted) -> Result<SchemaPlan, Failure> {
+    let Planned { plan, warnings, refusal, .. } = planned;
     for warning in warnings {
         output::note(&fitted(&format!("warning: {warning}")));
     }
@@ -128,7 +129,7 @@ fn show(from: &Dictionary, wanted: &Wanted) -> Result<SchemaPlan, Failure> {
         true => output::line(&plan.diff.to_string()),
         false => output::line("The database already has this schema."),
     }
-    Ok(plan)
+    refusal.map_or(Ok(plan), |refusal| Err(failure(&refusal)))
 }
 
 fn with_progress<R>(start: Instant, work: impl FnOnce() -> R) -> R {

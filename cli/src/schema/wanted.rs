@@ -12,6 +12,7 @@ use crate::compile::{SHOWN_ERRORS, read_text};
 
 pub(super) struct Wanted {
     pub(super) schema: Dictionary,
+    pub(super) text: String,
     /// It was made from classes, so advice must be in Python's words.
     pub(super) is_python: bool,
 }
@@ -36,7 +37,7 @@ impl Wanted {
         let schema = Dictionary::parse(&text).map_err(|errors| {
             format!("{}{}", errors.render_first(&name, SHOWN_ERRORS), SchemaErrors::SEE_ALSO)
         })?;
-        Ok(Wanted { schema, is_python })
+        Ok(Wanted { schema, text, is_python })
     }
 
     /// Classes can have a second form, for data in which an earlier release has merged two types of
@@ -47,8 +48,11 @@ impl Wanted {
         }
         let text = ask_python(&given.to_string_lossy(), program, Some(data));
         // After a failure the first form stays, and is refused with its own reasons.
-        if let Some(schema) = text.ok().and_then(|text| Dictionary::parse(&text).ok()) {
+        if let Ok(text) = text
+            && let Ok(schema) = Dictionary::parse(&text)
+        {
             self.schema = schema;
+            self.text = text;
         }
     }
 }

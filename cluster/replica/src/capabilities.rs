@@ -131,6 +131,7 @@ pub const READS_TENTATIVE_CLAIMS: u64 = 1 << 62;
 /// The level of release 0.4:
 ///
 /// - As a node, the application serves guests without [`READS_KEY_SUFFIXES`] under any index.
+/// - It reads strict schema changes (`Dictionary::is_strict`) in the log.
 pub const LEVEL_0_4: u64 = 1 << 33;
 
 /// The capabilities that this application has as a node and as an operator.

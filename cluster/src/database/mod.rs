@@ -13,6 +13,8 @@ mod data;
 mod backup;
 pub(crate) mod by_name;
 mod cluster;
+
+mod client_schema;
 mod connection;
 mod leader_lock;
 mod node;

@@ -88,6 +88,16 @@ impl Database {
         self.change_schema_to(from, plan.stamped(from, stamp).ok_or_else(too_long)?, None)
     }
 
+    /// Makes a change that adds and renames nothing. `to` has the names of the data.
+    pub(super) fn change_schema_as_stored(
+        &self,
+        from: &Dictionary,
+        to: &Dictionary,
+    ) -> Result<Index, SchemaChangeError> {
+        let stamp = getrandom::u64().map_err(|error| unavailable(error.to_string()))?;
+        self.change_schema_to(from, from.changed_to(to, stamp).ok_or_else(too_long)?, None)
+    }
+
     fn change_schema_if(
         &self,
         from: &Dictionary,

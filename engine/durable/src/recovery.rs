@@ -230,11 +230,11 @@ fn load(
     if schema.is_none() && has_data {
         return Err(Schema::missing(&*disk));
     }
-    let program = database.dictionary().clone();
     let kept = schema.as_mut().filter(|_| has_data);
-    if let Some(refusal) = kept.as_ref().and_then(|it| it.dictionary.confusion_with(&program)) {
-        return Err(EvolveError::Refused(refusal).into());
-    }
+    let program = match &kept {
+        Some(kept) => kept.meaning_of(database.dictionary())?,
+        None => database.dictionary().clone(),
+    };
     let opened = kept.map(|kept| kept.dictionary_for(&program));
     if let Some(opened) = opened.filter(|opened| opened != database.dictionary()) {
         if !durability.fields_by_name {
@@ -307,6 +307,10 @@ fn evolve(database: &Database, files: &mut Files, schema: &Schema) -> Result<Ind
     let dictionary = schema.dictionary.clone();
     let older = Database::open_with(database.name(), dictionary, params, nobody)?.applier();
     recover(&older, files, schema)?;
+    let strict = database.dictionary().clone().strict_for(&schema.dictionary);
+    for warning in older.database().warnings_of_conversion(&strict) {
+        warn!("{warning}");
+    }
     let index = older.applied().next();
     let applier = database.applier();
     let evolved = applier.evolve(&older.image_stream(), index)?;

@@ -24,7 +24,7 @@ pub(crate) mod file;
 mod positions;
 mod programs;
 
-use quorate_engine::{Index, dictionary_digest};
+use quorate_engine::{EvolveError, Index, dictionary_digest};
 use quorate_log::{Disk, Log, LogError};
 use quorate_schema::{Dictionary, MAX_DDL_BYTES};
 use tracing::warn;
@@ -146,6 +146,21 @@ impl Schema {
         let (dictionary, since) = (self.earlier[at].dictionary()?, self.earlier[at].since);
         let (programs, earlier) = (self.programs.clone(), self.earlier[..at].to_vec());
         Some(Schema { programs, earlier, ..Schema::new(&dictionary, since) })
+    }
+
+    /// A program's dictionary with the first names of this data.
+    pub(crate) fn meaning_of(&self, program: &Dictionary) -> Result<Dictionary, EvolveError> {
+        let data = self.dictionary.as_stored();
+        // A program that has opened the data before may be older than the names that it has now.
+        let mistaken =
+            || self.dictionary.mistaken_drop_in(program).filter(|_| !self.programs.know(program));
+        if let Some(refusal) = data.confusion_with(program).or_else(mistaken) {
+            return Err(EvolveError::Refused(refusal));
+        }
+        for warning in data.warnings_on_names(program) {
+            tracing::warn!("{warning}");
+        }
+        Ok(program.resolved_in(&data).into_owned())
     }
 
     /// The schema with which a program opens the data: see [`Dictionary::for_program`]. A program

@@ -107,6 +107,8 @@ enum Content {
 pub(crate) struct SwitchedClass {
     /// The old class whose records it has.
     pub(crate) origin: Option<ClassId>,
+    /// The change was strict, which its stored schema does not tell a reader.
+    pub(crate) is_strict: bool,
     pub(crate) digest: u128,
 }
 
@@ -158,9 +160,12 @@ impl Tap {
     /// the digest that their converted records have, for `Applier::switch_schema_like`.
     ///
     /// `None` if the reader needs a new image: it has records of a class that is no longer chosen,
-    /// or lacks those of one that is chosen now.
+    /// or lacks those of one that is chosen now, or the change was strict.
     #[doc(hidden)]
     pub fn follow_schema_change(&mut self, names: Option<&[String]>) -> Option<u128> {
+        if self.switched.iter().any(|class| class.is_strict) {
+            return None;
+        }
         let wanted = names.map(|names| self.choice_of(names));
         let is_among = |choice: &Option<Vec<bool>>, at| choice.as_ref().is_none_or(|all| all[at]);
         let mut digest = 0u128;

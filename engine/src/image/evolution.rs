@@ -45,9 +45,11 @@ pub(crate) fn evolve(
     let region = region.map_err(|_| EvolveError::Memory)?;
     let mut tables = Tables { dictionary, region, sums: Sums::default(), allowed_bytes };
     let mut tallies = Tallies::default();
+    // No log has this change, so no other release repeats it.
+    let strict = Dictionary::clone(dictionary).strict_for(&old.dictionary);
     for class in replicated(dictionary) {
         // A new class starts empty.
-        if let Some(evolution) = ClassEvolution::new(&old.dictionary, dictionary, class) {
+        if let Some(evolution) = ClassEvolution::new(&old.dictionary, &strict, class) {
             tables.fill(class, &evolution, old.table(evolution.old_class().id))?;
             tallies.add_rest(class.id, tables.sums.bytes, tables.sums.digest);
         }

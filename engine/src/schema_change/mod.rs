@@ -21,6 +21,7 @@
 
 mod conversion;
 mod plan;
+mod rehearsal;
 mod sizes;
 
 use std::sync::Arc;
@@ -37,6 +38,7 @@ use plan::Task;
 
 pub(crate) use conversion::NoMemory;
 pub(crate) use plan::Plan;
+pub use rehearsal::{GapCount, classes_to_read};
 pub(crate) use sizes::{estimated_bytes, is_little_work};
 
 /// The drafts of one schema change.

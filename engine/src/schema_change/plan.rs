@@ -84,7 +84,7 @@ impl Plan {
         seen: Arc<Dictionary>,
         has_replicated: bool,
     ) -> Plan {
-        let to = [dictionary_digest(new), dictionary_digest(&new.in_words_of(&old.as_stored()))];
+        let to = [dictionary_digest(new), dictionary_digest(&new.by_first_names(&old.as_stored()))];
         let schemas = Schemas { old: Arc::clone(old), new: Arc::clone(new), seen };
         let evolutions = Evolutions::new(schemas, |schemas| schemas.evolutions(has_replicated));
         let schemas = evolutions.borrow_owner();
@@ -95,7 +95,9 @@ impl Plan {
 
     /// True if the drafts for `other` are those for this plan.
     pub(crate) fn is_like(&self, other: &Plan) -> bool {
-        (self.from, self.to) == (other.from, other.to) && self.classes == other.classes
+        (self.from, self.to) == (other.from, other.to)
+            && self.classes == other.classes
+            && self.dictionary().is_strict() == other.dictionary().is_strict()
     }
 
     /// The new dictionary.

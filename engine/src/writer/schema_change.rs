@@ -201,6 +201,7 @@ impl Writer {
         let dictionary = &dictionaries.applied().dictionary;
         self.taps.switched(index, dictionary, |class| SwitchedClass {
             origin: preparation.plan.origin(class),
+            is_strict: preparation.plan.dictionary().is_strict(),
             digest: self.tallies[REPLICATED].of(class).digest,
         });
     }

@@ -1,14 +1,17 @@
 //! `quorate schema apply`: changes an open database so that it has all that a schema declares.
 //!
 //! It adds, widens and renames, and drops only what a `drop` names. All else stays, and is listed.
-//! A rename becomes a label, so nodes show the new name while applications keep their own.
+//! A rename becomes a label, so nodes show the new name while applications keep their own. It alone
+//! also takes back `nullable` and `unique` (`strict`), since only here a schema is surely new.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use super::drops::{self, Things};
 use super::editor::Editor;
 use super::indexes::IndexPairs;
-use super::past::{Kind, Scope};
+use super::names::{Asker, Meaning};
+use super::past::{Kind, Place, Scope};
 use crate::ddl::marks::{self, is_hidden_name};
 use crate::expiry::RuleKind;
 use crate::{Dictionary, SchemaDiff};
@@ -23,8 +26,22 @@ pub struct SchemaPlan {
     pub left_out: Vec<LeftOut>,
     /// The first names of the classes, structs and enums that lose something, or go.
     pub losers: Vec<String>,
+    /// What the change means for the processes of the version before, and for the values.
+    pub warnings: Vec<String>,
     /// None if there is nothing to do, or the change is refused.
     target: Option<Dictionary>,
+}
+
+/// What a plan has to know beside the two schemas.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct PlanOptions {
+    /// The database cannot take a [strict](Dictionary::is_strict) change.
+    pub is_lenient: bool,
+    /// The fields that stay nullable, by the first names of their class and their own.
+    pub with_nulls: BTreeSet<(String, String)>,
+    /// The integer fields that are durations, by the schema's names of their class and their own.
+    pub durations: Vec<(String, String)>,
 }
 
 /// A declaration of the database that a schema neither has nor drops.
@@ -55,9 +72,14 @@ impl SchemaPlan {
         self.target.is_some()
     }
 
+    /// The new dictionary, under the names of the data.
+    pub fn target(&self) -> Option<&Dictionary> {
+        self.target.as_ref()
+    }
+
     /// What to write in a Python class, if a new field was refused.
     pub fn advice_for_python(&self) -> Option<&'static str> {
-        self.diff.refuses_addition().then_some(
+        self.diff.lacks_value().then_some(
             "If a new field has a default_factory, declare it as `X | None`, or give it a constant \
              default",
         )
@@ -70,20 +92,113 @@ impl SchemaPlan {
     }
 }
 
+/// A schema that is to be applied, and its meaning.
+struct Wish<'w> {
+    schema: &'w Dictionary,
+    meaning: Meaning<'w>,
+    resolved: &'w Dictionary,
+    words: &'w Dictionary,
+    gone: Things,
+}
+
+impl Wish<'_> {
+    /// Gives new and renamed things the schema's names, and remembers those that they had.
+    fn note_names(&self, editor: &mut Editor<'_>) {
+        let Wish { schema, words, .. } = *self;
+        let names: BTreeSet<_> = schema.places().map(|(at, name)| (at.0, at.1, name)).collect();
+        let known = marks::given_names(editor.labels());
+        let (mut before, mut after) = (Vec::new(), Vec::new());
+        for (place, name) in schema.places().filter(|(it, _)| it.1 != Kind::Index) {
+            let first = words.name_of(place);
+            let thing = words.thing(place.0, first);
+            let key = words.label_key(place);
+            let label = key.as_ref().and_then(|key| editor.labels().get(key).cloned());
+            let given = known.get(&thing).and_then(|names| names.last()).map(|it| it.1.clone());
+            let present = label.or(given).unwrap_or_else(|| first.clone());
+            // A name that does not follow from the present one is that of an older schema.
+            let is_new = match known.get(&thing) {
+                Some(given) => name != first && given.iter().all(|(_, given)| given != name),
+                None => present == *first,
+            };
+            let is_back = name == first && !schema.past.was(place).is_empty();
+            let follows = is_new
+                || is_back
+                || schema.past.was(place).contains(&present)
+                || names.contains(&(place.0, place.1, &present));
+            if present == name || !follows {
+                continue;
+            }
+            editor.labels().extend(key.map(|key| (key, name.to_owned())));
+            // The schema's `drop` of this name is spent, and must never mean this thing.
+            if schema.past.drops(place.0, name) {
+                editor
+                    .labels()
+                    .insert(marks::tombstone(&words.thing(place.0, name)), String::new());
+            }
+            let exists = self.meaning.found.contains_key(&place);
+            before.push((thing.clone(), if exists { present } else { String::new() }));
+            after.push((thing, name.to_owned()));
+        }
+        marks::give_names(editor.labels(), before);
+        marks::give_names(editor.labels(), after);
+    }
+
+    /// Marks the durations, and warns of each that the data has as a plain integer.
+    fn note_durations(&self, editor: &mut Editor<'_>, all: &[(String, String)]) -> Vec<String> {
+        let place_of = |(class, field): &(String, String)| -> Option<Place> {
+            let class = self.schema.class_by_name(class)?;
+            let (at, _) = class.field(field)?;
+            Some((Scope::Class(class.id.0 as usize), Kind::Field, at.0 as usize))
+        };
+        let mut warnings = Vec::new();
+        for place in all.iter().filter_map(place_of) {
+            let key = marks::duration(&self.words.thing(place.0, self.words.name_of(place)));
+            let is_known = editor.labels().insert(key, String::new()).is_some();
+            if !is_known && self.meaning.found.contains_key(&place) {
+                warnings.push(format!(
+                    "the values of {} are not converted, and count as microseconds. If it was an \
+                     int, add a new field for the timedelta instead",
+                    self.schema.full_name(place)
+                ));
+            }
+        }
+        warnings
+    }
+}
+
 impl Dictionary {
     /// Compares the dictionary of an open database with a schema that is to be applied.
     #[doc(hidden)]
     pub fn plan_for(&self, schema: &Dictionary) -> SchemaPlan {
+        self.plan_with(schema, &PlanOptions::default())
+    }
+
+    /// [`Dictionary::plan_for`] with options.
+    #[doc(hidden)]
+    pub fn plan_with(&self, schema: &Dictionary, options: &PlanOptions) -> SchemaPlan {
         let (data, schema) = (self.as_stored(), schema.clone().with_name(&self.name));
-        let (target, diff) = match data.target_for(&schema) {
-            Ok(target) => {
-                let diff = data.with_labels().diff(&target.with_labels());
+        let meaning = Meaning::new(self, &schema, Asker::Newcomer);
+        let resolved = meaning.resolve(&schema);
+        let words = resolved.by_first_names(&data);
+        let gone = meaning.gone();
+        let wish = Wish { schema: &schema, meaning, resolved: &resolved, words: &words, gone };
+        let mut warnings = Vec::new();
+        let (target, diff) = match data.target_for(&wish, options, &mut warnings) {
+            Ok(mut target) => {
+                let mut diff = data.with_labels().diff(&target.with_labels());
+                // Older releases refuse a field that gets its first name back and loses its label
+                // to a new field.
+                if !diff.is_applicable() && !options.is_lenient {
+                    target.past.is_strict = true;
+                    diff = data.with_labels().diff(&target.with_labels());
+                }
                 (Some(target).filter(|_| diff.is_applicable() && !diff.changes().is_empty()), diff)
             }
             Err(refusal) => (None, refusal),
         };
-        let losers = data.dropped_by(&schema).into_iter().map(|(owner, _)| owner).collect();
-        SchemaPlan { diff, left_out: data.left_out_by(&schema), losers, target }
+        let left_out = data.left_out(&words, &wish.gone);
+        let losers = wish.gone.into_iter().map(|(owner, _)| owner).collect();
+        SchemaPlan { diff, left_out, losers, warnings, target }
     }
 
     /// The same schema for a database of another name.
@@ -93,24 +208,47 @@ impl Dictionary {
         Dictionary { name: name.to_owned(), ..self }
     }
 
-    /// This dictionary, which has the names of the data, with its labels in their place.
-    fn with_labels(&self) -> Dictionary {
-        self.seen_by(&Dictionary::assemble(self.name.clone(), vec![], vec![], vec![]))
+    /// This dictionary, which has the names of the data, with the present names in their place.
+    pub(super) fn with_labels(&self) -> Dictionary {
+        let nobody = Dictionary::assemble(self.name.clone(), vec![], vec![], vec![]);
+        let mut shown = self.seen_by(&nobody);
+        // Structs, enums and their parts have no labels, and other readers keep their first names.
+        let given = marks::given_names(&self.labels());
+        for (place, first) in self.places().filter(|(place, _)| self.label_key(*place).is_none()) {
+            let newest = given.get(&self.thing(place.0, first)).and_then(|names| names.last());
+            if let Some((_, name)) = newest.filter(|(_, name)| name != first) {
+                name.clone_into(shown.name_mut(place));
+                shown.past.was.insert(place, vec![first.to_owned()]);
+            }
+        }
+        shown
     }
 
-    fn target_for(&self, schema: &Dictionary) -> Result<Dictionary, SchemaDiff> {
-        self.confusion_with(schema).map_or(Ok(()), Err)?;
-        let words = schema.in_words_of(self);
+    fn target_for(
+        &self,
+        wish: &Wish<'_>,
+        options: &PlanOptions,
+        warnings: &mut Vec<String>,
+    ) -> Result<Dictionary, SchemaDiff> {
+        let Wish { schema, words, .. } = *wish;
+        if let Some(doubt) = wish.meaning.doubts.first().filter(|_| !schema.is_changed()) {
+            return Err(doubt.refusal());
+        }
         let refusal = |why: String| {
             // The plain difference has the better reason, unless it only misses what is left out.
-            let diff = self.with_labels().diff(schema).without_removals();
+            let diff = self.with_labels().diff(wish.resolved).without_removals();
             if diff.is_applicable() { SchemaDiff::refusal(&schema.name, why) } else { diff }
         };
-        let joined = self.with_newer(&words).filter(|joined| joined.serves(&words));
+        let lenient = words.as_nullable_as(self);
+        let joined = self.with_newer(&lenient).filter(|joined| joined.serves(words));
         let joined =
             joined.ok_or_else(|| refusal("it contradicts the database's schema".into()))?;
         let mut editor = joined.edit();
-        Self::label_renames(&mut editor, (schema, &words));
+        wish.note_names(&mut editor);
+        warnings.extend(wish.note_durations(&mut editor, &options.durations));
+        warnings.extend(self.tighten(&mut editor, &joined, (schema, words), options));
+        warnings.extend(self.warning_of_drops(&wish.gone));
+        warnings.extend(self.warnings_of_new_keys(schema, words));
         for (class, written) in joined.classes.iter().zip(&mut editor.schema.classes) {
             let events = self.namesake(class).into_iter().flat_map(|old| {
                 let is_lost = |name| class.events.iter().all(|it| it.name != name);
@@ -121,21 +259,46 @@ impl Dictionary {
             });
             written.events.extend(events);
         }
-        self.replace_rules(&mut editor, &joined, &words);
-        joined.drop_in(&mut editor, &self.dropped_by(schema), &[schema]);
-        editor.finish().map_err(|error| SchemaDiff::refusal(&schema.name, error.to_string()))
+        self.replace_rules(&mut editor, &joined, words);
+        joined.drop_in(&mut editor, &wish.gone, &[schema]);
+        let target = editor.finish();
+        let target =
+            target.map_err(|error| SchemaDiff::refusal(&schema.name, error.to_string()))?;
+        Ok(if options.is_lenient { target } else { target.strict_for(self) })
     }
 
-    /// A name that does not follow from the present one is that of an older schema, and is ignored.
-    fn label_renames(editor: &mut Editor<'_>, (schema, words): (&Dictionary, &Dictionary)) {
-        for (place, name) in schema.places().filter(|(it, _)| it.1 != Kind::Index) {
-            let Some(key) = words.label_key(place) else { continue };
-            let labels = editor.labels();
-            let present = labels.get(&key).unwrap_or(words.name_of(place));
-            if present != name && schema.past.was(place).contains(present) {
-                labels.insert(key, name.to_owned());
+    /// Older processes give a new field its default, which a unique index takes only once.
+    fn warnings_of_new_keys(&self, schema: &Dictionary, words: &Dictionary) -> Vec<String> {
+        let mut warnings = Vec::new();
+        for class in &words.classes {
+            let Some(old) = self.namesake(class) else { continue };
+            for (at, field) in class.fields.iter().enumerate() {
+                let mut keys = class.indexes.iter().filter(|it| it.unique).flat_map(|it| &it.parts);
+                let is_key = keys.any(|part| part.path[0].0 as usize == at);
+                if is_key && field.default.is_some() && old.field(&field.name).is_none() {
+                    let place = (Scope::Class(class.id.0 as usize), Kind::Field, at);
+                    warnings.push(format!(
+                        "older processes store the default in {}, so their inserts may collide in \
+                         its unique index. Make the field nullable, without a default",
+                        schema.full_name(place)
+                    ));
+                }
             }
         }
+        warnings
+    }
+
+    fn warning_of_drops(&self, gone: &Things) -> Option<String> {
+        let shown = self.with_labels();
+        let dropped = self.things().filter(|(_, thing)| gone.contains(thing));
+        let names: Vec<String> = dropped.map(|(place, _)| shown.full_name(place)).collect();
+        (!names.is_empty()).then(|| {
+            format!(
+                "workers and guests that still declare {} will fail, and cannot start again. \
+                 Replace them first",
+                names.join(", ")
+            )
+        })
     }
 
     /// A rule of the schema takes the place of the data's, be it milder or stricter.
@@ -156,8 +319,11 @@ impl Dictionary {
     #[doc(hidden)]
     pub fn left_out_by(&self, schema: &Dictionary) -> Vec<LeftOut> {
         let data = self.as_stored();
-        let (words, shown, gone) =
-            (schema.in_words_of(&data), data.with_labels(), data.dropped_by(schema));
+        data.left_out(&schema.in_words_of(&data), &data.dropped_by(schema))
+    }
+
+    fn left_out(&self, words: &Dictionary, gone: &Things) -> Vec<LeftOut> {
+        let (data, shown) = (self, self.with_labels());
         let declared: Things = words.things().map(|(_, thing)| thing).collect();
         let owners: Vec<&String> = declared.iter().map(|(owner, _)| owner).collect();
         let mut all = Vec::new();
@@ -177,16 +343,19 @@ impl Dictionary {
                 Scope::Struct(_) => format!("the field {}.{name}", thing.0),
                 Scope::Enum(_) => format!("the member {}.{name}", thing.0),
             };
+            // A `drop` of its name may be spent, while one of this name finds it.
+            let first = data.name_of(place);
+            let text = if first == name { text } else { format!("{text} (stored as {first})") };
             all.push(LeftOut { owner: thing.0, is_kept: data.is_kept(place), text });
         }
         for (class, named) in data.classes.iter().zip(&shown.classes) {
             let Some(wanted) = words.namesake(class) else { continue };
-            let pairs: Vec<_> = IndexPairs::new((&data, class), (&words, wanted)).all().collect();
+            let pairs: Vec<_> = IndexPairs::new((data, class), (words, wanted)).all().collect();
             let mut note = |name: &str, text| {
                 all.push(LeftOut { owner: class.name.clone(), is_kept: class.keeps(name), text });
             };
             for (at, index) in class.indexes.iter().enumerate() {
-                if pairs.iter().all(|(_, found)| *found != at) && !data.uses_any(index, &gone) {
+                if pairs.iter().all(|(_, found)| *found != at) && !data.uses_any(index, gone) {
                     note(
                         &index.name,
                         format!("the index {}.{}", named.name, named.indexes[at].name),

@@ -4,12 +4,9 @@
 //! dropped (`reduced`). So the change marks its additions as *kept*, which holds also against a
 //! program's `drop` of an earlier thing of that name, and leaves a *stamp* (`ddl::marks`).
 
-use std::collections::BTreeMap;
-
 use super::past::{Kind, Place, Scope};
 use crate::ddl::marks::{self, Mark};
-use crate::ddl::spelled;
-use crate::{ClassDef, Dictionary, EventDef, SchemaDiff};
+use crate::{ClassDef, Dictionary, EventDef};
 
 impl Dictionary {
     /// `to` in the words of this dictionary's data, with the marks that keep its additions.
@@ -23,7 +20,7 @@ impl Dictionary {
     /// `schema apply` also marks what it renames as kept, so that applications keep their names.
     pub(super) fn marked(&self, to: &Dictionary, stamp: u64, is_applied: bool) -> Option<Self> {
         let data = self.as_stored();
-        let words = to.in_words_of(&data);
+        let words = to.by_first_names(&data);
         let words = Dictionary::clone(&words).with_suffixes_of(&data, &words);
         let renamed = if is_applied { data.renamed_in(&words) } else { Vec::new() };
         let renamed: Vec<_> = renamed.into_iter().filter_map(|it| data.label_key(it)).collect();
@@ -116,32 +113,6 @@ impl Dictionary {
     #[doc(hidden)]
     pub fn has_renames_in(&self, changed: &Dictionary) -> bool {
         !self.as_stored().renamed_in(changed).is_empty()
-    }
-
-    /// A refusal if `program` uses a name that one class or field had first and another has now, as
-    /// after `ALTER TABLE t RENAME TO t_old; CREATE TABLE t`. The program could mean either.
-    #[doc(hidden)]
-    pub fn confusion_with(&self, program: &Dictionary) -> Option<SchemaDiff> {
-        let labels = self.labels_by_place();
-        if labels.is_empty() || program.is_changed() {
-            return None;
-        }
-        let data = self.as_stored();
-        let holders: BTreeMap<_, _> =
-            labels.iter().map(|(place, label)| ((place.0, place.1, label), *place)).collect();
-        data.twins(&program.in_words_of(&data)).into_iter().find_map(|(place, found)| {
-            let name = program.name_of(place);
-            let holder = *holders.get(&(found.0, found.1, name)).filter(|it| **it != found)?;
-            let now = labels.get(&found).filter(|_| found.1 != Kind::Index)?;
-            let (name, now) = (spelled(name), spelled(now));
-            let why = format!(
-                "the earlier {name} is called {now} now, and another has its name; declare \
-                 `{name} was {}` for the present one, or `{now} was {}` for the earlier one",
-                data.name_of(holder),
-                data.name_of(found),
-            );
-            Some(SchemaDiff::refusal(&name, why))
-        })
     }
 
     /// True if this data has the thing from a change while it was open.

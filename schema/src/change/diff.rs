@@ -27,6 +27,7 @@ pub struct SchemaDiff {
     /// True if their bookkeeping differs, which `changes` leaves out.
     has_other_marks: bool,
     is_reordered: bool,
+    lacks_value: bool,
 }
 
 /// One declaration that is not the same in both.
@@ -47,7 +48,8 @@ pub struct SchemaChange {
     pub lost: Option<&'static str>,
     /// True for a new index that existing records may not fit: see [`Dictionary::check_keys`].
     pub checks_keys: bool,
-    /// True for text that becomes a `uuid` or `decimal`, which each of its values must be.
+    /// True for text that becomes a `uuid` or `decimal`, which each of its values must be. Also
+    /// true for a field that becomes required.
     pub checks_values: bool,
 }
 
@@ -104,7 +106,7 @@ impl Dictionary {
     /// ```
     pub fn diff(&self, newer: &Dictionary) -> SchemaDiff {
         let old = self.as_stored();
-        let new = newer.in_words_of(&old);
+        let new = newer.by_first_names(&old);
         let mut comparison = Comparison::new((&old, &new), (self, newer));
         let stored = Stored::of(self);
         comparison.name();
@@ -135,7 +137,7 @@ impl Dictionary {
     #[doc(hidden)]
     pub fn keeps_local(&self, newer: &Dictionary, class: &str) -> bool {
         let old_words = self.as_stored();
-        let new_words = newer.in_words_of(&old_words);
+        let new_words = newer.by_first_names(&old_words);
         let new = newer.class_by_name(class).map(|class| &new_words.classes[class.id.0 as usize]);
         let old = new.and_then(|new| old_words.class_by_name(&new.name));
         let Some((old, new)) = old.zip(new).filter(|(old, new)| old.local && new.local) else {
@@ -167,7 +169,8 @@ impl SchemaDiff {
             checks_keys: false,
             checks_values: false,
         };
-        SchemaDiff { changes: vec![change], has_other_marks: false, is_reordered: false }
+        let changes = vec![change];
+        SchemaDiff { changes, has_other_marks: false, is_reordered: false, lacks_value: false }
     }
 
     /// Without the declarations that only the older dictionary has.
@@ -186,11 +189,9 @@ impl SchemaDiff {
         self.changes.is_empty() && !self.has_other_marks
     }
 
-    /// True if an addition to a class or struct is refused.
-    pub(super) fn refuses_addition(&self) -> bool {
-        let mut additions =
-            self.changes.iter().filter(|it| it.within.is_some() && it.old.is_none());
-        additions.any(|it| matches!(it.effect, Effect::Refused(_)))
+    /// True if a new field is refused because existing records have no value for it.
+    pub(super) fn lacks_value(&self) -> bool {
+        self.lacks_value
     }
 
     /// True if the records decide whether it can be applied.
@@ -315,6 +316,9 @@ struct Comparison<'d> {
     new: &'d Dictionary,
     /// Both as they are written.
     written: (&'d Dictionary, &'d Dictionary),
+    /// A field may become required, which the records then decide.
+    may_require: bool,
+    lacks_value: bool,
     changes: Vec<SchemaChange>,
     /// The changes of marks, which no user wrote.
     of_marks: Vec<SchemaChange>,
@@ -325,13 +329,27 @@ impl<'d> Comparison<'d> {
         (old, new): (&'d Dictionary, &'d Dictionary),
         written: (&'d Dictionary, &'d Dictionary),
     ) -> Self {
-        Comparison { old, new, written, changes: Vec::new(), of_marks: Vec::new() }
+        let may_require = new.past.is_strict;
+        Comparison {
+            old,
+            new,
+            written,
+            may_require,
+            lacks_value: false,
+            changes: Vec::new(),
+            of_marks: Vec::new(),
+        }
     }
 
     /// The change of a mark is told only if it is the one reason for a refusal.
     fn finish(self) -> SchemaDiff {
         let has_other_marks = !self.of_marks.is_empty();
-        let mut diff = SchemaDiff { changes: self.changes, has_other_marks, is_reordered: false };
+        let mut diff = SchemaDiff {
+            changes: self.changes,
+            has_other_marks,
+            is_reordered: false,
+            lacks_value: self.lacks_value,
+        };
         if diff.is_applicable() {
             let is_refused = |change: &SchemaChange| matches!(change.effect, Effect::Refused(_));
             diff.changes.extend(self.of_marks.into_iter().filter(is_refused));
@@ -609,7 +627,9 @@ impl Comparison<'_> {
             if text != new_text || why.is_some() {
                 self.note(Some(within), (Some(text), Some(new_text)), why);
                 if let Some(change) = self.changes.last_mut().filter(|_| is_stored) {
-                    change.checks_values = why.is_none() && matches!(types, (None, Some(_)));
+                    let loses_null = before.accepts_null() && !new[now_at].accepts_null();
+                    let is_checked = loses_null || matches!(types, (None, Some(_)));
+                    change.checks_values = why.is_none() && is_checked;
                 }
             }
         }
@@ -624,7 +644,10 @@ impl Comparison<'_> {
                 _ if now.defaults_to_now() => Some(NO_TIME.to_owned()),
                 _ if self.new.has_initial_value(now) => None,
                 (None, Type::Autoid) => Some(NO_NUMBER.to_owned()),
-                (None, _) => Some(NO_VALUE.to_owned()),
+                (None, _) => {
+                    self.lacks_value = true;
+                    Some(NO_VALUE.to_owned())
+                }
             };
             let text = self.written.1.field_text(new_scope, at);
             let is_mark =
@@ -641,7 +664,7 @@ impl Comparison<'_> {
             return Some(NO_FIT);
         }
         let loses_null = old.accepts_null() && !new.accepts_null();
-        loses_null.then_some("records may have null there; keep it nullable")
+        (loses_null && !self.may_require).then_some("records may have null there; keep it nullable")
     }
 
     /// True if the newer type holds every value of the older one. The members of enums and the
@@ -786,7 +809,7 @@ impl Comparison<'_> {
     /// The advice for something that seems to be new: its values are taken for those of something
     /// else, which has its former name now.
     fn mistaken(&self, new: Place, old_scope: Scope) -> Option<String> {
-        if self.written.0.past.was.is_empty() {
+        if self.written.0.past.was.is_empty() || self.new.past.is_strict {
             return None;
         }
         let name = self.written.1.name_of(new);
@@ -821,5 +844,5 @@ pub(crate) fn holds(
     (program, wanted): (&Dictionary, &FieldDef),
 ) -> bool {
     let comparison = Comparison::new((program, data), (program, data));
-    comparison.misfit(wanted, found).is_none()
+    Comparison { may_require: false, ..comparison }.misfit(wanted, found).is_none()
 }

@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use super::editor::Editor;
+use super::names::{Asker, Meaning};
 use super::past::{Kind, Place, Scope};
 use crate::ddl::marks::{self, Mark};
 use crate::ddl::syntax::{Declarations, Name};
@@ -24,6 +25,15 @@ pub(super) fn shown((owner, member): &Thing) -> String {
 /// A rule counts as a thing of its own for each limit, so that a replaced one does not return.
 pub(super) fn of_rule(class: &ClassDef, rule: Rule<'_>) -> Thing {
     (class.name.clone(), format!("{}{}", marks::rule_name(rule.kind), rule.limit))
+}
+
+impl Meaning<'_> {
+    /// The things that the program drops, without placeholders and marks.
+    pub(super) fn gone(&self) -> Things {
+        let dropped: BTreeSet<&Place> = self.dropped.values().flatten().collect();
+        let things = self.holders.data.things().filter(|(place, _)| dropped.contains(place));
+        things.map(|(_, thing)| thing).collect()
+    }
 }
 
 impl Dictionary {
@@ -52,24 +62,12 @@ impl Dictionary {
         (self.first_name(owner).to_owned(), name.to_owned())
     }
 
-    /// The things of this data that `schema` drops, by a first name or by a label.
-    pub(super) fn dropped_by(&self, schema: &Dictionary) -> Things {
-        let (words, labels) = (schema.in_words_of(self), self.labels());
-        let named =
-            schema.past.dropped.iter().flat_map(|(scope, all)| {
-                all.iter().flatten().map(|name| words.thing(*scope, name))
-            });
-        let named: Things = named.collect();
-        let declared: Things = words.things().map(|(_, thing)| thing).collect();
-        // After a drop its name may become the label of a new thing, which is not meant.
-        let by_label = |(scope, ..): Place, thing: &Thing| {
-            let label = labels.get(thing).map(|label| self.thing(scope, label));
-            label.is_some_and(|it| {
-                named.contains(&it) && !labels.contains_key(&marks::tombstone(&it))
-            })
-        };
-        let things = self.things().filter(|(place, it)| named.contains(it) || by_label(*place, it));
-        things.map(|(_, thing)| thing).filter(|thing| !declared.contains(thing)).collect()
+    /// The things of this data that a schema file drops.
+    pub(super) fn dropped_by(&self, file: &Dictionary) -> Things {
+        if file.past.dropped.is_empty() {
+            return Things::new();
+        }
+        Meaning::new(self, file, Asker::Application).gone()
     }
 
     /// Removes things from `schema`, which has the declarations of this dictionary in their order.

@@ -11,6 +11,7 @@ use std::mem::take;
 use std::slice::from_ref;
 use std::time::Duration;
 
+use super::drops::Things;
 use super::past::{Kind, Scope};
 use crate::ddl::marks::{self, Labels, Mark};
 use crate::ddl::names::first_name;
@@ -97,6 +98,7 @@ impl Dictionary {
     pub fn edit(&self) -> Editor<'_> {
         let mut editor = Editor::new(self, self.syntax());
         let schema = &mut editor.schema;
+        schema.is_strict = self.past.is_strict;
         for (&(scope, kind, at), was) in &self.past.was {
             let name = match (scope, kind) {
                 (Scope::Class(class), Kind::Index) => &mut schema.classes[class].indexes[at].name,
@@ -483,7 +485,8 @@ impl<'d> Editor<'d> {
 
     /// A schema that never had a label gets no mark, and so has the text that releases give it.
     fn store_labels(&mut self) {
-        let Some(labels) = self.labels.take() else { return };
+        let Some(mut labels) = self.labels.take() else { return };
+        marks::forget_dropped(&mut labels, || first_names(&self.schema));
         let mark = marks::labels_struct(&labels, |name| self.schema.uses(name));
         let mark = self.from.struct_syntax(&mark);
         match self.from.structs.iter().position(|declared| declared.is_mark()) {
@@ -492,6 +495,25 @@ impl<'d> Editor<'d> {
             None => self.schema.structs.push(mark),
         }
     }
+}
+
+/// The first name of each thing, with that of its owner.
+fn first_names(schema: &Declarations) -> Things {
+    let mut all = Things::new();
+    let mut add = |owner: &Name, members: Vec<&Name>| {
+        let members = members.into_iter().map(Name::first).chain([""]);
+        all.extend(members.map(|member| (owner.first().to_owned(), member.to_owned())));
+    };
+    for class in &schema.classes {
+        add(&class.name, class.fields.iter().map(|field| &field.name).collect());
+    }
+    for declared in &schema.structs {
+        add(&declared.name, declared.fields.iter().map(|field| &field.name).collect());
+    }
+    for declared in &schema.enums {
+        add(&declared.name, declared.members.iter().map(|(name, _)| name).collect());
+    }
+    all
 }
 
 fn field_position(class: &ClassSyntax, name: &str) -> Result<usize, String> {

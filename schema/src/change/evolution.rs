@@ -41,6 +41,18 @@ enum Shape {
     /// Text that becomes a `uuid` or `decimal`, or ceases to be one. Its spelling or key may
     /// change.
     Retyped,
+    /// Likewise, and the empty text becomes null.
+    RetypedOrNull,
+}
+
+/// A field in which records may lack the value that a schema change needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Gap {
+    /// It becomes required, so a null refuses the change.
+    Null(FieldId),
+    /// It becomes a `uuid` or `decimal`, and an empty text becomes zero.
+    EmptyText(FieldId),
 }
 
 impl<'d> ClassEvolution<'d> {
@@ -54,7 +66,7 @@ impl<'d> ClassEvolution<'d> {
         class: &'d ClassDef,
     ) -> Option<ClassEvolution<'d>> {
         let old_words = old.as_stored();
-        let words = Words { old: &old_words, new: &new.in_words_of(&old_words) };
+        let words = Words { old: &old_words, new: &new.by_first_names(&old_words) };
         ClassEvolution::in_words(&words, old, (new, class))
     }
 
@@ -62,7 +74,7 @@ impl<'d> ClassEvolution<'d> {
     /// for each.
     pub fn all(old: &'d Dictionary, new: &'d Dictionary) -> Vec<Option<ClassEvolution<'d>>> {
         let old_words = old.as_stored();
-        let words = Words { old: &old_words, new: &new.in_words_of(&old_words) };
+        let words = Words { old: &old_words, new: &new.by_first_names(&old_words) };
         new.classes
             .iter()
             .map(|class| ClassEvolution::in_words(&words, old, (new, class)))
@@ -80,11 +92,13 @@ impl<'d> ClassEvolution<'d> {
         let mut candidates = words.old.classes.get(at).into_iter().chain(&words.old.classes);
         let old_class = candidates.find(is_it).filter(|old| old.local == class.local)?;
         let mut fields = words.sources(&old_class.fields, &new_words.classes[at].fields);
-        for (source, text_type) in fields.iter_mut().zip(new.text_types(class.id)) {
+        let declared = class.fields.iter().zip(new.text_types(class.id));
+        for (source, (field, text_type)) in fields.iter_mut().zip(declared) {
             if let Source::Old(at, shape) = source
                 && old.text_type(old_class.id, FieldId(*at as u32)) != text_type
             {
-                *shape = Shape::Retyped;
+                let takes_null = new.is_strict() && field.nullable && text_type.is_some();
+                *shape = if takes_null { Shape::RetypedOrNull } else { Shape::Retyped };
             }
         }
         let structs = new_words.structs.iter().map(|declared| {
@@ -128,6 +142,31 @@ impl<'d> ClassEvolution<'d> {
             }
         }
         Ok(image)
+    }
+
+    /// True if [`ClassEvolution::image`] may refuse a value that the older class can have.
+    #[doc(hidden)]
+    pub fn checks_values(&self) -> bool {
+        let is_retyped = |it: &Source| matches!(it, Source::Old(_, Shape::RetypedOrNull));
+        !self.gaps().is_empty() || self.fields.iter().any(is_retyped)
+    }
+
+    /// The gaps of the older class.
+    #[doc(hidden)]
+    pub fn gaps(&self) -> Vec<Gap> {
+        let (dictionary, class) = self.new;
+        let declared = class.fields.iter().zip(dictionary.text_types(class.id));
+        let mut gaps = Vec::new();
+        for (source, (field, text_type)) in self.fields.iter().zip(declared) {
+            let Source::Old(at, shape) = source else { continue };
+            if self.old.1.fields[*at].accepts_null() && !field.accepts_null() {
+                gaps.push(Gap::Null(FieldId(*at as u32)));
+            }
+            if matches!(shape, Shape::Retyped) && text_type.is_some() {
+                gaps.push(Gap::EmptyText(FieldId(*at as u32)));
+            }
+        }
+        gaps
     }
 
     /// True if [`ClassEvolution::image`] gives every image back as it is.
@@ -200,7 +239,7 @@ impl<'d> ClassEvolution<'d> {
     /// True if each value has the same bytes under both types.
     fn keeps(&self, shape: &Shape, old: &Type, new: &Type) -> bool {
         match (old, new) {
-            _ if matches!(shape, Shape::Retyped) => false,
+            _ if matches!(shape, Shape::Retyped | Shape::RetypedOrNull) => false,
             (Type::Struct(old), Type::Struct(new)) => self.keeps_fields(
                 &self.structs[new.0 as usize],
                 &self.old.0.structs[old.0 as usize].fields,
@@ -238,6 +277,7 @@ impl<'d> ClassEvolution<'d> {
                 let is_kept = self.new.0.enums[id.0 as usize].member(number).is_some();
                 if is_kept { Value::Enum(number) } else { instead.clone() }
             }
+            (Shape::RetypedOrNull, Value::Text(text)) if text.is_empty() => Value::Null,
             (_, value) => value,
         }
     }

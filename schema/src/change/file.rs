@@ -71,6 +71,16 @@ impl Dictionary {
     /// What this schema still asks of `data`. An application asks for all that it declares.
     #[doc(hidden)]
     pub fn asked_of(&self, data: &Dictionary) -> Cow<'_, Dictionary> {
+        if !self.is_file() {
+            return Cow::Borrowed(self);
+        }
+        match self.without_withdrawn(&self.in_words_of(data), data) {
+            Cow::Borrowed(_) => self.without_outdated(data),
+            Cow::Owned(less) => Cow::Owned(less.without_outdated(data).into_owned()),
+        }
+    }
+
+    fn without_outdated(&self, data: &Dictionary) -> Cow<'_, Dictionary> {
         let gone = self.outdated_in(data);
         if gone.is_empty() {
             return Cow::Borrowed(self);

@@ -74,10 +74,10 @@ impl<'d> IndexPairs<'d> {
         self.all().filter(|(wanted, found)| self.found[*found].is_equal(&self.wanted[*wanted]))
     }
 
-    /// True if each index of the program has one in the data that can serve its purpose.
-    pub(crate) fn serve(&self) -> bool {
-        let does = |(wanted, found): (usize, usize)| self.found[found].does(&self.wanted[wanted]);
-        self.all().filter(|pair| does(*pair)).count() == self.wanted.len()
+    /// The indexes of the program whose purpose none in the data serves, with their pairs.
+    pub(crate) fn unserved(&self) -> impl Iterator<Item = (usize, Option<usize>)> + '_ {
+        let pairs = self.pairs.iter().copied().enumerate();
+        pairs.filter(|(at, pair)| !pair.is_some_and(|it| self.found[it].does(&self.wanted[*at])))
     }
 }
 
@@ -88,7 +88,7 @@ impl Dictionary {
     #[must_use]
     pub fn keeping_suffixes_of(&self, data: &Dictionary) -> Dictionary {
         let data = data.as_stored();
-        self.clone().with_suffixes_of(&data, &self.in_words_of(&data))
+        self.clone().with_suffixes_of(&data, &self.by_first_names(&data))
     }
 
     /// A program's dictionary with the suffixes that its indexes have in `data`. `words` is this

@@ -13,7 +13,7 @@
 
 use super::diff::holds;
 use super::editor::Editor;
-use super::indexes::{IndexPairs, resized_address};
+use super::indexes::IndexPairs;
 use super::rules;
 use crate::ddl::MAX_EVENTS;
 use crate::ddl::marks::Mark;
@@ -25,46 +25,6 @@ use crate::{
 };
 
 impl Dictionary {
-    /// True if a program that declares `program` can work on data of this dictionary: it finds its
-    /// classes, fields, indexes, lists and rules here, and its values fit. Defaults may differ.
-    ///
-    /// ```
-    /// # mod quorate { pub use quorate_schema::{self as schema, *}; }
-    /// use quorate::Dictionary;
-    ///
-    /// let parse = |members: &str| {
-    ///     Dictionary::parse(&format!("declare database d; class A {{ signed<4> x; {members} }};"))
-    /// };
-    /// let (data, program) = (parse("date seen; unique tree<x> by_x;")?, parse("hash<x> by_x;")?);
-    /// assert!(data.serves(&program));
-    /// assert!(!program.serves(&data));
-    /// # Ok::<(), quorate::SchemaErrors>(())
-    /// ```
-    #[doc(hidden)]
-    pub fn serves(&self, program: &Dictionary) -> bool {
-        let enums = program.enums.iter().all(|wanted| {
-            let found = self.enums.iter().find(|declared| declared.name == wanted.name);
-            found.is_some_and(|found| has_members(found, wanted))
-        });
-        let structs = program.structs.iter().all(|wanted| {
-            let found = self.structs.iter().find(|declared| declared.name == wanted.name);
-            found.is_some_and(|found| has_fields((self, &found.fields), (program, &wanted.fields)))
-        });
-        let classes = program.classes.iter().all(|wanted| {
-            let found = self.class_by_name(&wanted.name);
-            found.is_some_and(|found| {
-                (wanted.local || !found.local)
-                    && (found.list || !wanted.list)
-                    && has_fields((self, &found.fields), (program, &wanted.fields))
-                    && has_text_types((self, found), (program, wanted))
-                    && IndexPairs::new((self, found), (program, wanted)).serve()
-                    && resized_address((self, found), (program, wanted)).is_none()
-                    && rules::serve((self, found), (program, wanted), false)
-            })
-        });
-        self.name == program.name && enums && structs && classes
-    }
-
     /// This dictionary with all that a newer program declares, and without a loss for others. If
     /// the two say different things of a field, the program counts, unless only the data's type
     /// holds the values of both. An index serves the needs of both. None if no dictionary can have
@@ -156,29 +116,6 @@ impl Dictionary {
         events.push(EventDef { name, kind: EventKind::New });
         (events.len() <= MAX_EVENTS).then_some(other)
     }
-}
-
-fn has_members(found: &EnumDef, wanted: &EnumDef) -> bool {
-    wanted.is_mark()
-        || wanted.members.iter().all(|(name, number)| found.number(name) == Some(*number))
-}
-
-fn has_fields(
-    (data, found): (&Dictionary, &[FieldDef]),
-    (program, wanted): (&Dictionary, &[FieldDef]),
-) -> bool {
-    wanted.iter().all(|wanted| {
-        let found = found.iter().find(|found| found.name == wanted.name);
-        found.is_some_and(|found| holds((data, found), (program, wanted)))
-    })
-}
-
-/// An application that declares a `string` can work on a `uuid` or `decimal`, but not conversely.
-fn has_text_types((data, found): rules::Of<'_>, (program, wanted): rules::Of<'_>) -> bool {
-    let fields = wanted.fields.iter().zip(program.text_types(wanted.id));
-    fields.filter(|(_, text_type)| text_type.is_some()).all(|(field, text_type)| {
-        found.field(&field.name).is_some_and(|(at, _)| data.text_type(found.id, at) == text_type)
-    })
 }
 
 /// Joins the dictionary of the data and the dictionary of a program.

@@ -12,14 +12,17 @@
 //! ```
 //!
 //! * **Names.** The data keeps the first name of each thing for good (`past`), so a rename costs
-//!   nothing. `words` translates between those names and a program's, `indexes` pairs indexes by
-//!   their fields, and `kept` stores both sets of names in one text. `users` says who follows a
-//!   rename.
+//!   nothing. `names` is the one rule for what a program's name means, among the `holders` that it
+//!   has had. `words` then translates between both sets of names, `indexes` pairs indexes by their
+//!   fields, and `kept` stores both sets in one text. `users` says who follows a rename.
+//! * **Fit.** `fit` is the one rule for whether a program can work on the data, and `omissions`
+//!   keeps its inserts valid where it lacks a field.
 //! * **New dictionaries.** `joint` and `branch` add what a program needs, and `reduced` removes
 //!   what none needs. `changed` has the changes of an open database, such as SQL's. `numbered`
 //!   keeps the positions that running programs remember, and `include` adds a library's classes.
 //!   `rules` chooses among the rules of expiry. `applied` plans `schema apply`, `file` has the
-//!   schema files of served nodes, and `drops` removes for both what a `drop` names.
+//!   schema files of served nodes, and `drops` removes for both what a `drop` names. `strict`
+//!   has the changes that releases before 0.4 cannot make.
 //! * **Records.** `diff` decides whether they can be converted, and `evolution` converts them.
 //!   `arranged` finds the fields of a program's structs in those of the data.
 //!
@@ -39,13 +42,18 @@ mod drops;
 pub(crate) mod editor;
 pub(crate) mod evolution;
 mod file;
+mod fit;
+mod holders;
 mod include;
 mod indexes;
 mod joint;
 mod kept;
+mod names;
 mod numbered;
+pub(crate) mod omissions;
 pub(crate) mod past;
 mod reduced;
 mod rules;
+mod strict;
 pub(crate) mod users;
 pub(crate) mod words;

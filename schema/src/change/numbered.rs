@@ -42,6 +42,7 @@ impl Dictionary {
         order(&mut schema.structs, &older.structs, |own, old| own.name.text == old.name);
         order(&mut schema.classes, &older.classes, |own, old| own.name.text == old.name);
         let mut numbered = editor.finish().ok()?;
+        numbered.past.is_strict = self.past.is_strict;
         // The checks would refuse the drop of a class beside its placeholder.
         for (scope, dropped) in &self.past.dropped {
             let scope = numbered.same_scope(self, *scope)?;

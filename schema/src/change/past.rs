@@ -6,7 +6,8 @@
 //! in a schema for ever: they mean nothing if the data has no such declaration.
 //!
 //! A name that an open database gave, as by SQL's `RENAME`, is a *label*. The data keeps it in a
-//! mark, so that all programs see it without a `was` of their own.
+//! mark, so that all programs see it without a `was` of their own. It also remembers the earlier
+//! names that `schema apply` gave, so that the version before a rename still finds its fields.
 //!
 //! Invariants, checked when the dictionary is made:
 //!
@@ -54,11 +55,13 @@ pub(crate) struct Past {
     pub(crate) was: BTreeMap<Place, Vec<String>>,
     /// All names of each thing that is dropped, the newest first: classes, fields and members.
     pub(crate) dropped: BTreeMap<Scope, Vec<Vec<String>>>,
+    /// Records are converted to this dictionary by [the newer rules](Dictionary::is_strict).
+    pub(crate) is_strict: bool,
 }
 
 impl Past {
     pub(crate) fn is_empty(&self) -> bool {
-        self.was.is_empty() && self.dropped.is_empty()
+        self.was.is_empty() && self.dropped.is_empty() && !self.is_strict
     }
 
     pub(crate) fn was(&self, place: Place) -> &[String] {
@@ -82,6 +85,12 @@ impl Past {
 pub(crate) fn later_name(name: &str, is_taken: impl Fn(&str) -> bool) -> String {
     let mut all = (2..).map(|number: u32| format!("{name}__{number}"));
     all.find(|name| !is_taken(name)).expect("names do not end")
+}
+
+/// The name of which this is a [`later_name`].
+pub(crate) fn earlier_name(name: &str) -> Option<&str> {
+    let (earlier, number) = name.rsplit_once("__")?;
+    number.parse::<u32>().is_ok_and(|number| number >= 2).then_some(earlier)
 }
 
 impl Dictionary {

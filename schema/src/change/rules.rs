@@ -103,7 +103,7 @@ impl Dictionary {
             return Vec::new();
         }
         let (old, mut lines) = (self.as_stored(), Vec::new());
-        let new = newer.in_words_of(&old);
+        let new = newer.by_first_names(&old);
         let text = |rule: Option<Rule<'_>>| {
             rule.map_or("no rule".to_owned(), |rule| format!("`{}`", rule.text()))
         };

@@ -6,8 +6,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::past::{Kind, Place};
-use super::words::{Scopes, claims};
+use super::names::{Asker, Doubt, Meaning};
+use super::past::Place;
 use crate::Dictionary;
 
 /// See the module. It is no part of the schema, so all values are equal.
@@ -55,29 +55,17 @@ impl Dictionary {
         seen
     }
 
+    /// A warning for each name of a worker or guest that could mean either of two things.
+    #[doc(hidden)]
+    pub fn warnings_for_client(&self, application: &Dictionary) -> Vec<String> {
+        Meaning::new(self, application, Asker::Client).doubts.iter().map(Doubt::warning).collect()
+    }
+
     /// The names that an application has for the things here.
     fn names_in<'a>(&self, application: &'a Dictionary) -> BTreeMap<Place, &'a str> {
-        let present: BTreeMap<_, _> =
-            self.places().map(|(at, name)| ((at.0, at.1, name), at)).collect();
-        let first: BTreeMap<_, _> =
-            self.places().map(|(at, _)| ((at.0, at.1, self.first_name(at)), at)).collect();
-        let (claims, mut scopes) = (claims(application), Scopes::default());
-        let (mut words, mut taken) = (application.as_stored().into_owned(), BTreeSet::new());
-        for (place, name) in application.places().filter(|(it, _)| it.1 != Kind::Index) {
-            let was = application.past.was(place);
-            let found = scopes.of(place.0).and_then(|scope| {
-                let by = |all: &BTreeMap<_, Place>, name| all.get(&(scope, place.1, name)).copied();
-                let is_free = |it: &Place| !claims.contains(&(place.0, self.first_name(*it)));
-                (was.iter().rev().find_map(|it| by(&first, it.as_str())))
-                    .or_else(|| by(&present, name).or(by(&first, name)).filter(is_free))
-                    .or_else(|| was.iter().find_map(|it| by(&present, it.as_str())))
-            });
-            let found = found.filter(|found| taken.insert(*found));
-            found.inspect(|found| scopes.add(place, *found));
-            // Nothing has the empty name.
-            *words.name_mut(place) = found.map(|it| self.name_of(it).clone()).unwrap_or_default();
-        }
-        let twins = self.twins(&words).into_iter();
+        let data = self.as_stored();
+        let resolved = Meaning::new(self, application, Asker::Client).resolve(application);
+        let twins = data.twins(&resolved.by_first_names(&data)).into_iter();
         twins.map(|(place, found)| (found, application.name_of(place).as_str())).collect()
     }
 }

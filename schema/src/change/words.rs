@@ -4,6 +4,7 @@
 //! Data keeps the first name of each thing (`past`). All that compares or changes data works with
 //! dictionaries in the words of the data, where things are the same if their names are. Only
 //! indexes are the same if they are of the same fields (`indexes`). A program sees its own names.
+//! Which thing one of those means is decided in `names`.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -54,6 +55,16 @@ impl Dictionary {
     /// ```
     #[doc(hidden)]
     pub fn in_words_of(&self, data: &Dictionary) -> Cow<'_, Dictionary> {
+        match self.resolved_in(data) {
+            Cow::Borrowed(_) => self.by_first_names(data),
+            Cow::Owned(resolved) => Cow::Owned(resolved.by_first_names(data).into_owned()),
+        }
+    }
+
+    /// [`Dictionary::in_words_of`] for a dictionary that is [resolved](Dictionary::resolved_in), or
+    /// comes from the log. All releases read the log this way, so the result must never change.
+    #[doc(hidden)]
+    pub fn by_first_names(&self, data: &Dictionary) -> Cow<'_, Dictionary> {
         // Without former names only a label can lead to a thing of another name.
         let labels = data.labels_by_place();
         if self.past.is_empty() && labels.is_empty() {
@@ -69,6 +80,7 @@ impl Dictionary {
             name.clone_into(words.name_mut(place));
         }
         words.past.dropped = found.dropped;
+        words.past.is_strict = self.past.is_strict;
         words.name_indexes_like(data);
         Cow::Owned(words)
     }
@@ -273,6 +285,10 @@ impl Default for Scopes {
 impl Scopes {
     pub(super) fn of(&self, scope: Scope) -> Option<Scope> {
         self.0.get(&scope).copied()
+    }
+
+    pub(super) fn leading_to(&self, found: Scope) -> Option<Scope> {
+        self.0.iter().find(|(_, it)| **it == found).map(|(scope, _)| *scope)
     }
 
     /// Notes that two things are the same one, which may have a scope of its own.

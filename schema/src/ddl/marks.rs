@@ -15,6 +15,10 @@
 //! | stamp | the same, last by `schema apply` | `enum Changed__ { at_apply_HEX };` |
 //! | labels | these things are shown under other names | `struct Names__ { string names__ ..` |
 //! | tombstone | no schema file brings this back | an empty label for `-CLASS.NAME` |
+//! | tombstone | nor this field's null, or this index's `unique` | the same, with `?` at its end |
+//! | given name | `schema apply` gave this name, at time N | a label for `+CLASS.NAME.N` |
+//! | loosened | a worker that drops this field has started | an empty label for `^CLASS.NAME` |
+//! | duration | this integer is Python's `timedelta` | an empty label for `~CLASS.NAME` |
 //! | placeholder | a dropped field had this position | `nullable boolean NAME__gone;` |
 //! | placeholder | a dropped class had this number | `local class NAME { uint1 gone; };` |
 //!
@@ -23,7 +27,7 @@
 //! of a placeholder is a *lookalike*. It has its own name as its former name, which no stored text
 //! shows.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::names::free_name;
 use crate::change::past::{Kind, Place, Scope};
@@ -42,6 +46,9 @@ const LABELS: &str = "Names__";
 const LABELS_FIELD: &str = "names__";
 const GONE_SUFFIX: &str = "__gone";
 const GONE_FIELD: &str = "gone";
+
+/// How many given names of one thing are remembered.
+const GIVEN_NAMES_MAX: usize = 16;
 
 /// A mark among the events of a class.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -154,6 +161,12 @@ impl Dictionary {
     #[doc(hidden)]
     pub fn is_applied(&self) -> bool {
         self.enums.iter().any(|it| it.is_mark() && it.members[0].0.starts_with(APPLIED))
+    }
+
+    /// The number in the stamp of a change that did not come from `schema apply`.
+    pub(crate) fn stamp_number(&self) -> Option<u64> {
+        let stamp = self.enums.iter().find(|declared| declared.is_mark())?;
+        u64::from_str_radix(stamp.members[0].0.strip_prefix("at_")?, 16).ok()
     }
 
     pub(crate) fn is_dropped_class(&self, class: &ClassDef) -> bool {
@@ -318,6 +331,74 @@ pub(crate) fn stamp(number: u64, is_applied: bool, is_taken: impl Fn(&str) -> bo
 /// The key in [`Labels`] that says that something was dropped. No first name has a hyphen.
 pub(crate) fn tombstone((owner, member): &(String, String)) -> (String, String) {
     (format!("-{owner}"), member.clone())
+}
+
+/// The key in [`Labels`] that says that a field became required, or an index ceased to be unique.
+pub(crate) fn withdrawal(class: &str, member: &str) -> (String, String) {
+    tombstone(&(class.to_owned(), format!("{member}?")))
+}
+
+pub(crate) fn is_withdrawal((class, member): &(String, String)) -> bool {
+    class.starts_with('-') && member.ends_with('?')
+}
+
+/// The key in [`Labels`] that says that a field holds durations.
+pub(crate) fn duration((class, field): &(String, String)) -> (String, String) {
+    (format!("~{class}"), field.clone())
+}
+
+/// The key in [`Labels`] that says that a field is nullable for a version that drops it.
+pub(crate) fn loosening((class, field): &(String, String)) -> (String, String) {
+    (format!("^{class}"), field.clone())
+}
+
+/// The names that `schema apply` gave to each thing, with their numbers, the earliest first.
+pub(crate) fn given_names(labels: &Labels) -> BTreeMap<(String, String), Vec<(u64, String)>> {
+    let mut all: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for (key, name) in labels {
+        let Some((thing, number)) = read_given(key) else { continue };
+        all.entry(thing).or_default().push((number, name.clone()));
+    }
+    all.values_mut().for_each(|names| names.sort());
+    all
+}
+
+/// Notes that things have these names from now on. All get the same number.
+pub(crate) fn give_names(labels: &mut Labels, names: Vec<((String, String), String)>) {
+    let key = |(owner, member): &(String, String), number| {
+        (format!("+{owner}"), format!("{member}.{number}"))
+    };
+    let mut given = given_names(labels);
+    let newest = given.values().flatten().map(|(number, _)| *number).max().unwrap_or(0);
+    let newest = newest.saturating_add(1);
+    for (thing, name) in names {
+        let own = given.entry(thing.clone()).or_default();
+        if own.last().is_some_and(|(_, last)| *last == name) {
+            continue;
+        }
+        labels.insert(key(&thing, newest), name.clone());
+        own.push((newest, name));
+        if own.len() > GIVEN_NAMES_MAX {
+            labels.remove(&key(&thing, own.remove(0).0));
+        }
+    }
+}
+
+/// Removes the given names and the notes on fields of all but the `live` things. A later thing may
+/// get the first name of a dropped one.
+pub(crate) fn forget_dropped(labels: &mut Labels, live: impl Fn() -> BTreeSet<(String, String)>) {
+    let live = std::cell::LazyCell::new(live);
+    labels.retain(|key, _| {
+        let of_field =
+            key.0.strip_prefix(['~', '^']).map(|class| (class.to_owned(), key.1.clone()));
+        let thing = read_given(key).map(|(thing, _)| thing).or(of_field);
+        thing.is_none_or(|thing| live.contains(&thing))
+    });
+}
+
+fn read_given((owner, member): &(String, String)) -> Option<((String, String), u64)> {
+    let (member, number) = member.rsplit_once('.')?;
+    Some(((owner.strip_prefix('+')?.to_owned(), member.to_owned()), number.parse().ok()?))
 }
 
 /// The labels as a struct. They stand in a text, because names have limits and text has none.

@@ -14,7 +14,7 @@ use crate::change::past::Kind;
 const FIRST_NAME_BYTES: usize = 240;
 
 /// True if the name can be written without backticks.
-pub(super) fn is_word(name: &str) -> bool {
+pub(crate) fn is_word(name: &str) -> bool {
     name.starts_with(|char: char| char.is_alphabetic() || char == '_')
         && name.chars().all(is_name_char)
 }

@@ -77,6 +77,10 @@ impl Parser<'_, '_> {
                         declarations.has_auto_oid = true;
                         self.size_hint()?;
                     }
+                    Some("strict_conversion") => {
+                        self.advance();
+                        declarations.is_strict = true;
+                    }
                     _ => {
                         self.word("database")?;
                         let name = self.name("the name of the database")?;

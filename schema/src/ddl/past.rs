@@ -14,7 +14,7 @@ const MAX_FORMER_NAMES: usize = 16;
 
 /// Former names and drops of all declarations. Mistakes are reported.
 pub(crate) fn past(declarations: &Declarations, has_labels: bool, errors: &mut Errors<'_>) -> Past {
-    let mut past = Past::default();
+    let mut past = Past { is_strict: declarations.is_strict, ..Past::default() };
     let mut take = |scope: Scope, things: Vec<(Place, &Name)>, dropped: &[Name]| {
         note(&mut past, errors, scope, (&things, dropped));
         // Labels are stored with the data, so no program can leave them out.

@@ -141,6 +141,9 @@ impl<'d> Printer<'d> {
 
     fn schema(&mut self) {
         self.out.extend(["declare database ", &self.of.name, ";\n"]);
+        if self.of.past.is_strict {
+            self.out.push_str("declare strict_conversion;\n");
+        }
         self.all(|_| true);
         self.dropped(Scope::Top, "\ndrop class ", ";\n");
     }

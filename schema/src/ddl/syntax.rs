@@ -58,6 +58,8 @@ pub(crate) struct Declarations {
     pub(crate) classes: Vec<ClassSyntax>,
     /// Classes that are dropped.
     pub(crate) dropped: Vec<Name>,
+    /// True if there is a `declare strict_conversion`.
+    pub(crate) is_strict: bool,
     /// True if a declaration could not be read, so that a name not found may be its.
     pub(crate) incomplete: bool,
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_schema::Dictionary;
+use quorate_schema::{ClassEvolution, ClassId, Dictionary, RecordRef, Value};
 
 const FIRST: &str = "class A { int4 k; string name; string card = \"\"; tree<name> by_name; };";
 
@@ -79,4 +79,45 @@ fn a_new_field_without_a_value_is_refused_with_advice() {
     let plan = parse(FIRST).plan_for(&parse(&FIRST.replace("tree<", "datetime created; tree<")));
     assert!(!plan.diff.is_applicable() && !plan.has_changes());
     assert!(plan.advice_for_python().is_some_and(|it| it.contains("X | None")), "{}", plan.diff);
+}
+
+#[test]
+fn a_former_name_in_a_drop_spares_the_renamed_field_but_not_in_an_older_log() {
+    let renamed = apply(
+        &parse(FIRST),
+        &FIRST.replace("string name", "string title was name").replace("<name>", "<title>"),
+    );
+    let tidied =
+        parse("class A { int4 k; string title = \"\"; drop field name; string card = \"\"; };");
+    let plan = renamed.plan_for(&tidied);
+    assert!(plan.losers.is_empty() && plan.diff.changes().iter().all(|it| it.lost.is_none()));
+    // Release 0.3 logged this text, and every node must go on reading it as a drop.
+    assert!(renamed.as_stored().diff(&tidied).changes().iter().any(|it| it.lost.is_some()));
+}
+
+#[test]
+fn a_name_that_sql_has_moved_is_refused_but_for_a_client() {
+    let first = parse(FIRST);
+    let swapped = first.edit().rename_class("A", "Old").add_all(&parse("class A { int4 n; };"));
+    let data = first.changed_to(&swapped.finish().unwrap(), 7).unwrap();
+    let program = parse("class A { int4 n; };");
+    assert!(
+        data.confusion_with(&program).is_some() && !data.plan_for(&program).diff.is_applicable()
+    );
+    assert_eq!(data.misfit_of_client(&program), None);
+    assert_eq!(data.warnings_for_client(&program).len(), 1);
+}
+
+#[test]
+fn only_a_strict_change_turns_an_empty_text_into_null() {
+    let (old, new) =
+        (parse("class A { nullable string a; };"), parse("class A { nullable decimal a; };"));
+    let image = old.layout(ClassId(0)).encode(&old, &[Value::from("")]).unwrap().image;
+    let logged = Dictionary::parse(&new.clone().strict_for(&old).to_ddl()).unwrap();
+    assert_eq!(*logged.as_stored(), new);
+    for (to, expected) in [(&new, Value::from("0")), (&logged, Value::Null)] {
+        let class = &to.classes()[0];
+        let converted = ClassEvolution::new(&old, to, class).unwrap().image(&image).unwrap();
+        assert_eq!(RecordRef::new(to, class, &converted).values(), [expected]);
+    }
 }

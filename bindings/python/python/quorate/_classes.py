@@ -414,10 +414,19 @@ def values_of(cls: type, record: Any) -> dict[str, Any]:
     return values
 
 
+def as_text(value: Any) -> Any:
+    """The stored text of a value. A newer version may have made a field a uuid or decimal."""
+    if type(value) is Decimal:
+        return f"{value:f}"
+    return str(value) if type(value) is UUID else value
+
+
 def loaded(kind: Kind, value: Any, place: str, make: Callable[[Any, Any], Any]) -> Any:
     """A stored value as its type. ``make`` gives the object of a struct from class and values."""
     if value is None:
         return None
+    if type(value) in (UUID, Decimal) and kind.text not in TEXT_TYPES:
+        value = as_text(value)
     if kind.item is not None:
         value = kind.base(loaded(kind.item, item, place, make) for item in value)
     elif is_class(kind.base):
@@ -442,7 +451,7 @@ def copy_of(cls: type[T], row: Any, *, may_lack: bool = False) -> T:
             if not may_lack:
                 raise
             value = DEFAULT
-        is_kept = kind.is_plain or value is DEFAULT
+        is_kept = kind.is_plain and kind.base is not str or value is DEFAULT
         values[name] = value if is_kept else loaded(kind, value, f"{cls.__name__}.{name}", _nested)
     record = object.__new__(cls)
     _fill(record, values)

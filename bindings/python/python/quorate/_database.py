@@ -305,19 +305,18 @@ class Database:
         """Changes the running database so that it has all that ``schema`` declares, as ``quorate
         schema apply`` does. Returns the difference, which is empty if there was none.
 
-        It deletes only what a ``drop`` names, and logs a warning for what the schema leaves out.
-        It raises ``UsageError`` if the records do not fit. ``dry_run`` changes nothing.
+        It deletes only what a ``drop`` names, and first logs a warning for what the schema leaves
+        out, and for what older processes lose. It raises ``UsageError`` if the records do not fit.
+        ``dry_run`` checks the records too, and changes nothing.
 
         >>> with open("demo", "declare database d;") as db:
         ...     print(db.apply_schema("declare database d; class Note { string text; };"))
         + class Note
         """
-        difference, warnings = _schema.use(
-            _schema.read(schema), lambda it: _native.apply_schema(self._native, it, dry_run)
+        warn = partial(_log.warning, "%s")
+        return _schema.use(
+            _schema.read(schema), lambda it: _native.apply_schema(self._native, it, dry_run, warn)
         )
-        for warning in warnings:
-            _log.warning("%s", warning)
-        return difference
 
     def session(self, **options: Unpack[SessionOptions]) -> Session:
         """Opens a ZooKeeper session within the process. It needs ``coordination=True``.

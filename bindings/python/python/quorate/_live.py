@@ -7,12 +7,13 @@ two rows of one record could undo each other's writes.
 from __future__ import annotations
 
 import dataclasses
+import logging
 from collections.abc import Callable
 from functools import cached_property, partial
 from typing import Any
 
 from . import _validation
-from ._classes import Kind, cached, copy_of, is_model, loaded, members, stored
+from ._classes import TEXT_TYPES, Kind, as_text, cached, copy_of, is_model, loaded, members, stored
 from ._errors import Error, TransactionOverError, UsageError
 from ._native import Handle, Row, Transaction
 
@@ -126,6 +127,9 @@ class Live:
             raise KeyError(name)
         return getattr(self, name)
 
+    #: Python would otherwise iterate by asking for the field 0. A model's method replaces this.
+    __iter__ = None
+
     def __getattr__(self, name: str) -> Any:
         if name in members(self.__class__):  # the database lacks it, and its error says so
             return self._quorate_row[name]
@@ -199,7 +203,10 @@ def _row_class(cls: Any) -> type[Live]:
     space["__dict__"] = property(lambda row: _closed({it: get(row) for it, get in getters.items()}))
     space["__class__"] = property(lambda _: cls)
     space["__new__"] = lambda _, *values, **named: cls(*values, **named)  # for `type(self)(...)`
-    return type(cls.__name__, (Live,), {**space, "__slots__": ()})
+    made = type(cls.__name__, (Live,), {**space, "__slots__": ()})
+    # orjson takes a class with this attribute to own its values, and frees them before their use.
+    delattr(made, "__slots__")
+    return made
 
 
 def _taken(cls: type, attribute: Any) -> Any:
@@ -224,6 +231,8 @@ def _set_private(name: str, row: Live, _: Any) -> None:
 def _getter(cls: type, name: str, kind: Kind) -> Callable[[Live], Any]:
     if kind.text == "autoid":
         return partial(_autoid, name)
+    if kind.is_plain and kind.base is str and kind.text not in TEXT_TYPES:
+        return lambda row: it if type(it := row._quorate_row[name]) is str else as_text(it)
     if kind.is_plain:
         return lambda row: row._quorate_row[name]
     place = f"{cls.__name__}.{name}"
@@ -254,6 +263,15 @@ def _nested(tx: Transaction | None, place: str, cls: type, value: Any) -> Any:
         )
     row = tx.get(value)
     return None if row is None else row_maker(cls)(row, tx)
+
+
+@cached
+def _warn_of_idle_assignment(place: str) -> None:
+    logging.getLogger("quorate").warning(
+        "%s was not written: it was assigned its old value outside of a transaction that writes. "
+        "The record may have another value by now",
+        place,
+    )
 
 
 def _setter(cls: Any, name: str, kind: Kind) -> Callable[[Live, Any], None]:
@@ -289,5 +307,6 @@ def _setter(cls: Any, name: str, kind: Kind) -> Callable[[Live, Any], None]:
             # The validator of another model may assign what a row in it has already.
             if getattr(row, name) != value:
                 raise
+            _warn_of_idle_assignment(place)
 
     return assign

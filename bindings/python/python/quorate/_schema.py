@@ -10,7 +10,7 @@ import os
 import re
 import weakref
 from collections.abc import Callable, Iterable, Iterator
-from datetime import timedelta
+from datetime import date, time, timedelta
 from enum import Enum
 from ipaddress import IPv4Address, IPv6Address, ip_address
 from pathlib import Path
@@ -25,7 +25,7 @@ from typing import (
     get_type_hints,
 )
 
-from . import _classes, _indexes, _native
+from . import _classes, _indexes, _native, _times
 from ._classes import Kind, Member
 from ._errors import Error, OpenError, ParameterError, SchemaError
 from ._native import Dictionary, Handle, Row
@@ -39,6 +39,13 @@ _DECLARED: weakref.WeakSet[type] = weakref.WeakSet()
 #: The schemas that were made of classes. One with two types of one name has what releases before
 #: 0.3 made of the same classes, and the names that this lacks.
 _MERGED = weakref.WeakKeyDictionary[Dictionary, tuple[Dictionary | None, list[str]]]()
+
+#: A schema gives the defaults of these types as numbers.
+_TIMES: dict[str | None, Callable[[Any], int]] = {
+    "date": _times.days_of_date,
+    "time": _times.ns_of_time,
+    "datetime": _times.ns_of_datetime,
+}
 
 _log = logging.getLogger("quorate")
 
@@ -97,6 +104,7 @@ def schema(name: str, *classes: type, drop: Iterable[str] = ()) -> Dictionary:
 
     for cls in classes:
         _warn_of_lost_rules(cls)
+        _warn_of_lost_unique(cls)
     made = write(types := _Types(classes, may_merge=False))
     _MERGED[made] = None, []
     if types.qualified:
@@ -199,6 +207,23 @@ def _warn_of_lost_rules(cls: type) -> None:
             return
 
 
+def _warn_of_lost_unique(cls: type) -> None:
+    """SQLModel's ``Field(unique=True)`` declares no index here."""
+    texts = [
+        *getattr(cls, "__indexes__", ()),
+        *(it.declaration() for it in _indexes.declared_in(cls)),
+    ]
+    for name, field in getattr(cls, "model_fields", {}).items():
+        is_unique = any(getattr(it, "unique", None) is True for it in [field, *field.metadata])
+        index = re.compile(rf"unique\b.*<\s*{name}\b[^,]*>")
+        if is_unique and not any(map(index.search, texts)):
+            _log.warning(
+                "%s.%s is not unique, because Field(unique=True) declares no index. Add "
+                'by_%s = quorate.Index("%s", unique=True)',
+                *(cls.__name__, name, name, name),
+            )
+
+
 def read(given: str | Dictionary | os.PathLike[str]) -> Dictionary:
     """The ``Dictionary`` for a schema given as text or as the path to a file."""
     if isinstance(given, Dictionary):
@@ -227,12 +252,12 @@ def text_of(file: os.PathLike[str]) -> str:
 
 
 def expect(database: _native.Database, program: Dictionary | None) -> None:
-    """Closes a worker's or guest's database unless it has all that the program declares."""
+    """Closes a worker's or guest's database unless the program's schema fits it."""
 
     def check(schema: Dictionary) -> None:
-        if unmet := database.unmet(schema):
+        if misfit := database.admit(schema):
             error = OpenError(
-                f"the database was not opened: {unmet}. Run `quorate schema apply` first, or "
+                f"the database was not opened: {misfit}. Run `quorate schema apply` first, or "
                 "correct the application's schema"
             )
             error._cause = "schema"
@@ -241,7 +266,7 @@ def expect(database: _native.Database, program: Dictionary | None) -> None:
     try:
         if program is not None:
             use(program, check)
-    except OpenError:
+    except BaseException:
         database.close()
         raise
 
@@ -279,7 +304,7 @@ def record(cls: type[T], row: Row) -> T:
 
     def load(name: str) -> Any:
         kind = _classes.members(cls)[name].kind if cls in _DECLARED else None
-        if kind is None or kind.is_spelled:
+        if kind is None or kind.is_spelled and kind.base is not str:
             return _loaded(hints[name], row[name])
         return _classes.loaded(kind, row[name], f"{cls.__name__}.{name}", _nested)
 
@@ -301,6 +326,8 @@ def _declare(cls: type, name: str, types: _Types) -> str:
         is_nullable = member.kind.is_nullable and not kind.startswith(("ref<", "autoid"))
         prefix = "nullable " if is_nullable else ""
         lines.append(f"{prefix}{kind} {_named(cls, member.name)}{_default(cls, member)};")
+        # `schema apply` could not tell it from an int otherwise.
+        lines[-1] += " // timedelta" if member.kind.base is timedelta else ""
     lines += [f"drop field {dropped};" for dropped in getattr(cls, "__drop__", ())]
     if is_class:
         lines += [f"{index.rstrip(';')};" for index in getattr(cls, "__indexes__", ())]
@@ -342,6 +369,8 @@ def _default(cls: type, member: Member) -> str:
     is_text = kind.text == "string" and not (kind.is_spelled and isinstance(value, str))
     if is_text or kind.text in _classes.TEXT_TYPES or kind.base is timedelta:
         value = _classes.stored(kind, value, f"{cls.__name__}.{name}")
+    if kind.text in _TIMES and isinstance(value, date | time):
+        value = _TIMES[kind.text](value)
     if isinstance(value, bool):
         return f" = {str(value).lower()}"
     if isinstance(value, int | float):

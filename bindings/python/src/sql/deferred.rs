@@ -4,14 +4,13 @@
 //! package. Neither waits there for its commit. Whatever must wait before it, such as a change of
 //! the schema or a statement that has to take its turn, is left to the blocking form.
 
-use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
 use quorate::{CommitError, CommitOptions, Committed, Freshness};
-use quorate_sql::{Deferred, Error, ErrorKind, Incomplete, SqlValue};
+use quorate_sql::{Deferred, Error, ErrorKind, Incomplete};
 
 use super::running::{self, Interrupter, Job, Watched};
 use super::shape::{Inserts, Kind, Shape};
@@ -24,8 +23,6 @@ use crate::transaction::commit_options;
 
 /// A greenlet starts a statement so often before it leaves it to a thread.
 const STARTS_MAX: usize = 3;
-/// Enough to tell keys apart. The event loop must not read a large value.
-const HASHED_BYTES_MAX: usize = 1024;
 
 /// A statement with its parameters, which may be started again. Its caller waits for its freshness,
 /// once for all starts.
@@ -40,7 +37,6 @@ pub(crate) struct Statement {
     freshness: Option<Freshness>,
     /// The node has caught up since the statement was given.
     is_fresh: AtomicBool,
-    losses: AtomicU32,
 }
 
 /// The state of a statement after its run.
@@ -80,25 +76,6 @@ impl Statement {
         });
         database.give_back(token);
         shape.is_ok_and(|shape| shape.kind == Kind::Query)
-    }
-
-    /// How many of its starts have lost a conflict. A wait for fresh data is no loss.
-    fn losses(&self) -> u32 {
-        self.losses.load(Ordering::Relaxed)
-    }
-
-    /// A hash of each parameter. The caller's own objects may have none, or may have changed.
-    fn hashes(&self) -> Vec<u64> {
-        let hasher = BuildHasherDefault::<DefaultHasher>::default();
-        let of_bytes = |all: &[u8]| hasher.hash_one(&all[..all.len().min(HASHED_BYTES_MAX)]);
-        let hash = |value: &SqlValue<'_>| match value {
-            SqlValue::Null => hasher.hash_one(0_u8),
-            SqlValue::Integer(number) => hasher.hash_one(number),
-            SqlValue::Real(number) => hasher.hash_one(number.to_bits()),
-            SqlValue::Text(text) => of_bytes(text.as_bytes()),
-            SqlValue::Blob(bytes) => of_bytes(bytes),
-        };
-        self.given.values.iter().map(hash).collect()
     }
 
     /// Runs the statement once, and gives its answer or a ticket for it. Either may be False: then
@@ -141,18 +118,11 @@ impl Statement {
             freshness,
             settled: OnceLock::new(),
             is_fresh: AtomicBool::new(false),
-            losses: AtomicU32::new(0),
         }
     }
 
     fn given(&self) -> &Given {
         self.settled.get().unwrap_or(&self.given)
-    }
-
-    /// Counts a conflict, and returns the answer that asks for another start.
-    fn lose(&self, py: Python<'_>) -> PyResult<Py<PyAny>> {
-        self.losses.fetch_add(1, Ordering::Relaxed);
-        false.into_py_any(py)
     }
 
     fn job(&self) -> Job<'_> {
@@ -234,7 +204,7 @@ impl Statement {
         let database = slf.get().database.clone_ref(py);
         let ticket = match ran {
             Ran::NotHere | Ran::Write(Deferred::Declined, _) => return Ok(None),
-            Ran::Lost => return slf.get().lose(py).map(Some),
+            Ran::Lost => return false.into_py_any(py).map(Some),
             Ran::Query(outcome) => return outcome.into_python(py)?.into_py_any(py).map(Some),
             Ran::Write(Deferred::Submitted(underway, incomplete), shape) => {
                 Ticket::of(database, underway, move |py, outcome| {
@@ -263,7 +233,7 @@ impl Statement {
         outcome: Result<Committed, CommitError>,
     ) -> PyResult<Py<PyAny>> {
         let committed = match outcome {
-            Err(lost) if lost.is_retryable() => return self.lose(py),
+            Err(lost) if lost.is_retryable() => return false.into_py_any(py),
             outcome => outcome.or_raise(py)?,
         };
         let database = self.database.get();

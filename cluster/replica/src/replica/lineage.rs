@@ -95,6 +95,11 @@ impl Lineage {
             Verdict::Refused(diff) if application.is_file() => {
                 self.judge_partial_file(application).unwrap_or(Verdict::Refused(diff))
             }
+            Verdict::Fits => {
+                let loosened = data.loosened_for(application);
+                let wanted = loosened.and_then(|it| self.not_taken(&it.clone(), it));
+                wanted.map_or(Verdict::Fits, |wanted| Verdict::Wants(Box::new(wanted)))
+            }
             verdict => verdict,
         }
     }
@@ -118,8 +123,9 @@ impl Lineage {
         if let Some(refusal) = data.confusion_with(application) {
             return Verdict::Refused(refusal);
         }
-        let diff = data.diff(application);
-        let application = &*application.in_words_of(data);
+        let resolved = application.resolved_in(data);
+        let diff = data.diff(&resolved);
+        let application = &*resolved.by_first_names(data);
         let is_known = self.was_taken(application);
         // An older application inserts records too, so fields that it does not know need a default.
         // So do fields that it drops, as long as they exist.

@@ -13,6 +13,7 @@ use quorate_schema::Dictionary;
 
 use super::api::Output;
 use super::node::Node;
+use crate::logging::warn;
 
 /// A preparation ends if no request has asked for it for this long, ms. Requests repeat every
 /// second or two, and an election may come between.
@@ -36,6 +37,9 @@ impl Preparation {
     /// Does the work, and blocks meanwhile. `is_cancelled` should become true with the replica's
     /// next [`Output::Prepare`] or [`Output::EndPreparation`].
     pub fn run(&self, applier: &Applier, is_cancelled: &dyn Fn() -> bool) -> Prepared {
+        for warning in applier.database().warnings_of_conversion(&self.dictionary) {
+            warn!("{warning}");
+        }
         // Records that do not fit are found when the change is applied, alike on all nodes.
         let result = applier.prepare_schema_change(&self.dictionary, is_cancelled);
         Prepared { number: self.number, has_room: result != Err(EvolveError::Memory) }

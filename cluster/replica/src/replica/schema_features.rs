@@ -12,6 +12,9 @@
 //! **`uuid` and `decimal`** came with 0.3 too, and have the capability of key suffixes. They have
 //! no older form, so a connected older guest always holds the first of them back.
 //!
+//! **A strict change** is logged in a form that only 0.4 reads, and leaves a schema that all read.
+//! So it shuts no node out later. While a node is older, the change is made as 0.3 made it.
+//!
 //! **The default `now`** is read by all releases, but before 0.2.0-2 as a time in 2262. A
 //! field gets it only if no node is known to be that old. Clusters exist that have both such a
 //! field and such a node, and may need its vote. So no node is shut out, a schema from a disk or a
@@ -90,6 +93,7 @@ impl SchemaGate {
         }
         plant!(node.settings, SuffixBesideOlderNode, return !wanted.has_new_words());
         node.who_may_lack_features(wanted).is_none()
+            && !(wanted.is_strict() && node.linked_without(LEVEL_0_4).is_some())
             && !(wanted.needs_0_3() && node.linked_without(READS_KEY_SUFFIXES).is_some())
     }
 
@@ -150,6 +154,12 @@ impl Node {
     /// Checks a running application's change before it is sent for the first time.
     pub(super) fn check_schema_change(&self, wanted: &Dictionary) -> Result<(), SchemaChangeError> {
         self.check_features_of_0_3(wanted)?;
+        if let Some(id) = self.who_may_not_convert_strictly().filter(|_| wanted.is_strict()) {
+            let reason = format!(
+                "node {id} runs a release before 0.4, or has not been reached. Upgrade and start it"
+            );
+            return Err(SchemaChangeError::Unsupported { reason });
+        }
         let reason = if let Some(id) = self.who_may_lack_features(wanted) {
             format!(
                 "node {id} is unreachable or runs an older release. Expiry rules and nocase, \
@@ -236,6 +246,11 @@ impl Node {
     fn who_may_lack_features(&self, wanted: &Dictionary) -> Option<NodeId> {
         let is_first = wanted.has_new_words() && !self.lineage.dictionary.has_new_words();
         self.possibly_without(READS_SCHEMA_FEATURES).filter(|_| is_first)
+    }
+
+    /// A node that was older when it was last seen, or that this one has never met.
+    pub(super) fn who_may_not_convert_strictly(&self) -> Option<NodeId> {
+        self.unmet().next().or_else(|| self.last_seen_without(LEVEL_0_4))
     }
 
     /// Compares fields by number, since a rename changes their names.

@@ -84,7 +84,7 @@ impl Guest {
         };
         let broken = |why| GuestError::Broken { addr: found.address.clone(), why };
         let dictionary = copy::parse(&found.admitted.ddl).map_err(|why| broken(why.to_string()))?;
-        let dictionary = dictionary.for_client(options.schema.as_deref());
+        let dictionary = named_for(&dictionary, &options);
         let (watch, waker) = Watch::new().map_err(GuestError::Io)?;
         let request_queue = Arc::new(RequestQueue::new(waker, &options));
         let (name, params) = (&found.admitted.name, options.database.clone());
@@ -109,6 +109,14 @@ impl Guest {
         guest.recency.govern(&engine, freshness);
         Ok((engine, guest))
     }
+}
+
+/// The data's dictionary under the names of the client's application.
+fn named_for(data: &Dictionary, options: &GuestOptions) -> Dictionary {
+    for warning in options.schema.iter().flat_map(|schema| data.warnings_for_client(schema)) {
+        tracing::warn!("{warning}");
+    }
+    data.for_client(options.schema.as_deref())
 }
 
 /// The present names of the replicated classes that have these stored names.

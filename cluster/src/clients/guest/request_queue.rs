@@ -252,6 +252,10 @@ impl RequestQueue {
         self.acknowledged.fetch_max(index.0, Ordering::Release);
     }
 
+    pub(crate) fn is_read_only(&self) -> bool {
+        self.read_only
+    }
+
     /// See [`Database::change_schema`](crate::Database::change_schema).
     pub(crate) fn change(&self, change: Change) -> Result<Index, SchemaChangeError> {
         if self.read_only {

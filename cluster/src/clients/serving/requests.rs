@@ -24,6 +24,7 @@ use tracing::info;
 
 use super::checker::Backlog;
 use super::{Common, Jobs};
+use crate::UserRole;
 use crate::calls::{CallHandle, Client, Departure};
 use crate::client_id::ClientId;
 use crate::error::OutcomeError;
@@ -150,7 +151,10 @@ impl Requests {
                 self.expect_room()?;
                 let awaited = match self.caller.require(request.needs()) {
                     Ok(()) => self.begin(request)?,
-                    Err(denied) => Awaited::Known(self.deny(token, &request, denied)),
+                    Err(denied) => match self.change_for_writer(&request) {
+                        Some(change) => change,
+                        None => Awaited::Known(self.deny(token, &request, denied)),
+                    },
                 };
                 self.under_way.push((token, awaited));
             }
@@ -224,6 +228,19 @@ impl Requests {
             return Err(io::Error::other("the client has too many requests in progress"));
         }
         Ok(())
+    }
+
+    /// The one change that a writer may make: a field that it drops becomes nullable, since its
+    /// inserts need that. None for any other request.
+    fn change_for_writer(&self, request: &Request) -> Option<Awaited> {
+        let Request::Change(change) = request else { return None };
+        self.caller.require(UserRole::Writer).ok()?;
+        let data = self.common.applier.database().dictionary();
+        if dictionary_digest(data) != change.from {
+            return Some(Awaited::Known(Answer::Change(Err(SchemaChangeError::Stale))));
+        }
+        let wanted = Dictionary::parse(&change.ddl).ok()?;
+        data.is_only_loosened_in(&wanted).then(|| self.change_schema(change.clone()))
     }
 
     fn deny(&mut self, token: u64, request: &Request, denied: Denied) -> Answer {

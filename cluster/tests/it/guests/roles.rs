@@ -10,7 +10,7 @@ use quorate_engine::{
 };
 use quorate_kit::certificates::{Ca, Certificate, as_ca};
 use quorate_kit::counters;
-use quorate_schema::Value;
+use quorate_schema::{Dictionary, Value};
 use rcgen::SanType;
 
 use super::changes::{count, create, put, rename};
@@ -143,6 +143,29 @@ fn a_secret_allows_the_requests_of_its_role_until_it_is_withdrawn() {
     tx.insert_values("Counter", &[]).unwrap();
     tx.commit_with(CommitOptions::default().limit(std::time::Duration::ZERO)).unwrap_err();
     assert_eq!(count(cluster.db(0), "Counter"), Some(3));
+    cluster.stop();
+}
+
+#[test]
+fn a_writer_can_only_make_a_field_nullable_that_it_drops() {
+    let (cluster, ca) = with_tls(&[1]);
+    let visit =
+        |role| Database::visit(&cluster.addresses[0], options(&user(&ca, "ann", role, &[])));
+    let program = "declare database test; class Counter { drop field name; signed<8> amount; };";
+    let program = Dictionary::parse(program).unwrap();
+    let is_nullable = || cluster.db(0).dictionary().classes()[0].fields[0].nullable;
+    assert_eq!(visit(UserRole::Reader).unwrap().admit_schema(&program), Ok(Ok(())));
+    assert!(!is_nullable());
+
+    let writer = visit(UserRole::Writer).unwrap();
+    let from = writer.dictionary();
+    for more in [("signed<8> amount", "nullable signed<8> amount"), ("unique tree", "tree")] {
+        let text = counters::DDL.replace("string name", "nullable string name");
+        let to = Dictionary::parse(&text.replace(more.0, more.1)).unwrap();
+        assert!(matches!(writer.change_schema(from, &to), Err(SchemaChangeError::Denied { .. })));
+    }
+    assert_eq!(writer.admit_schema(&program), Ok(Ok(())));
+    assert!(is_nullable());
     cluster.stop();
 }
 

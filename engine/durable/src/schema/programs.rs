@@ -57,7 +57,7 @@ impl Programs {
         Programs(all)
     }
 
-    fn know(&self, program: &Dictionary) -> bool {
+    pub(crate) fn know(&self, program: &Dictionary) -> bool {
         self.0.contains(&dictionary_digest(program))
     }
 

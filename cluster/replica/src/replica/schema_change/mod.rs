@@ -172,7 +172,12 @@ impl SchemaChanges {
             return None;
         }
         match node.lineage.judge(&node.brought) {
-            Verdict::Fits => Some(Effect::Settled),
+            Verdict::Fits => {
+                for warning in node.lineage.dictionary.warnings_on_names(&node.brought) {
+                    warn!("{warning}");
+                }
+                Some(Effect::Settled)
+            }
             // Entries that are not applied yet may adopt this dictionary, or an ancestor of it.
             Verdict::Refused(_) if !view.is_current() => None,
             Verdict::Refused(diff) => {
@@ -253,7 +258,7 @@ impl SchemaChanges {
             Err(EvolveError::Memory) => Err(Malformed::NO_MEMORY),
             Err(error) => {
                 self.note_refusal(&wanted, &error);
-                let is_own = node.lineage.judge(&node.brought) == Verdict::Wants(Box::new(wanted));
+                let is_own = is_wanted_by(node, dictionary_digest(&wanted));
                 let is_answer = self.asked_behind.is_some_and(|last| view.applied_entry >= last);
                 let must_end = is_own && !node.schema_settled && is_answer;
                 Ok(must_end.then_some(Effect::End(ClusterError::Schema(error))))
@@ -353,7 +358,11 @@ impl SchemaChanges {
         }
         self.asked_dictionary = Some((term, node.now));
         self.asked_behind.get_or_insert(core.last().0);
-        Some(Effect::Ask(wanted.to_ddl().into()))
+        let text = match node.who_may_not_convert_strictly() {
+            Some(_) => wanted.to_ddl(),
+            None => wanted.clone().strict_for(&node.lineage.dictionary).to_ddl(),
+        };
+        Some(Effect::Ask(text.into()))
     }
 
     /// Logs a change that is prepared. For any other change it begins the preparation, at the end
@@ -386,20 +395,22 @@ impl SchemaChanges {
         let node = view.node;
         out.push(Effect::EndPreparation { digest });
         self.remember_refusal(digest, &EvolveError::Memory);
-        let is_own = || match node.lineage.judge(&node.brought) {
-            Verdict::Wants(wanted) => dictionary_digest(&wanted) == digest,
-            _ => false,
-        };
         if view.leading.is_some() {
             warn!(
                 "schema change refused: the data would exceed the memory limit under the new \
                  schema. Delete records, or raise the memory limit on all nodes"
             );
             self.too_large = Some((digest, node.now));
-        } else if !node.schema_settled && is_own() {
+        } else if !node.schema_settled && is_wanted_by(node, digest) {
             self.too_large.get_or_insert((digest, node.now));
         }
     }
+}
+
+/// True if this node's application needs the dictionary with this digest.
+fn is_wanted_by(node: &Node, digest: u128) -> bool {
+    let verdict = node.lineage.judge(&node.brought);
+    matches!(verdict, Verdict::Wants(wanted) if dictionary_digest(&wanted) == digest)
 }
 
 fn malformed(what: &'static str) -> Malformed {

@@ -54,7 +54,7 @@ pub enum Progress {
 impl ChangeRequest {
     /// A change of the schema whose digest is `from`.
     pub fn new(from: u128, wanted: Dictionary, condition: Option<Unwritten>) -> Self {
-        let (digest, drops) = (dictionary_digest(&wanted), !wanted.is_as_stored());
+        let (digest, drops) = (dictionary_digest(&wanted), wanted.has_drops());
         Self { from, wanted, digest, condition, drops, was_sent: AtomicBool::new(false) }
     }
 }
@@ -83,7 +83,7 @@ fn expect_declarations_kept(node: &Node, wanted: &Dictionary) -> Result<(), Sche
     let data = &node.lineage.dictionary;
     let is_served = node.node_with_application().is_none();
     if is_served && wanted.is_applied() {
-        let has_loss = !wanted.is_as_stored() || data.declared_loss(wanted).is_some();
+        let has_loss = wanted.has_drops() || data.declared_loss(wanted).is_some();
         let older = node.possibly_without(READS_KEY_SUFFIXES).filter(|_| has_loss);
         return older.map_or(Ok(()), |id| {
             let reason = format!(
@@ -102,8 +102,8 @@ fn expect_declarations_kept(node: &Node, wanted: &Dictionary) -> Result<(), Sche
     if is_lost || !wanted.is_applied() && data.renames_part_of(wanted, &own) {
         let reason = match node.settings.has_program {
             true => {
-                "this node's application declares what you are dropping or renaming, and would \
-                 add it again. Change the application's schema instead"
+                "this node's application declares what you are dropping, renaming or restricting, \
+                 and would add it again. Change the application's schema instead"
             }
             false => {
                 "this node's schema file declares what you are dropping or renaming, and would \

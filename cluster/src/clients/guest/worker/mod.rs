@@ -120,7 +120,7 @@ impl Guest {
         let (request_queue, is_alone) =
             (Arc::new(RequestQueue::new(waker, &options)), met.offer.node.is_none());
         let link = Arc::new(OwnerLink::new(Arc::clone(&request_queue), name, is_alone));
-        let dictionary = copy::parse(&met.offer.ddl)?.for_client(options.schema.as_deref());
+        let dictionary = super::named_for(&copy::parse(&met.offer.ddl)?, &options);
         let described = (met.offer.name.as_str(), dictionary, is_alone);
         let attachment = Attachment::open(described, options.database, link.clone());
         let attachment = attachment.map_err(|error| match error {
