@@ -343,6 +343,16 @@ impl Table {
         Ok(Rows::of(self.transaction.clone_ref(py), self.class, found))
     }
 
+    /// Without this, Python would ask for the keys from the length down to zero.
+    fn __reversed__(&self, py: Python<'_>) -> PyResult<Rows> {
+        if self.lookup.is_none() {
+            let class = &self.row_class().class().name;
+            let message = format!("{class} has no index, so its records have no order to reverse");
+            return Err(pyo3::exceptions::PyTypeError::new_err(message));
+        }
+        Ok(Rows::new(py, self.range(py, Range::All, true)?))
+    }
+
     /// All records, for data frames: `polars.DataFrame(tx.Airport)`. They are copied immediately.
     #[pyo3(signature = (requested_schema=None))]
     fn __arrow_c_stream__<'py>(

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
 
 from ._classes import Kind, cached, is_class, members, stored, values_of
-from ._errors import FieldTypeError, UsageError
+from ._errors import FieldError, FieldTypeError, UsageError
 from ._indexes import IndexOf
 from ._live import Live, row_maker
 from ._native import Row, Table, Transaction
@@ -16,6 +16,7 @@ K = TypeVar("K")
 A = TypeVar("A")
 B = TypeVar("B")
 C = TypeVar("C")
+_Step = int | None
 
 
 def table(tx: Transaction, given: object) -> TypedTable[Any] | TypedIndex[Any, Any]:
@@ -118,6 +119,10 @@ class TypedTable(_Rows[T]):
 
         __contains__ = __getitem__
 
+        def __reversed__(self) -> None:
+            name = self._class.__name__
+            raise TypeError(f"an order needs an index, as in reversed(tx.table({name}.by_id))")
+
     def __repr__(self) -> str:
         return f"<quorate.TypedTable {self._class.__name__}>"
 
@@ -129,11 +134,23 @@ def _conversions(owner: type, name: str) -> list[Kind] | None:
     return kinds if any(kind.store or is_class(kind.base) for kind in kinds) else None
 
 
+def _is_out_of_range(key: object, error: FieldError) -> bool:
+    """True for a whole number that the field cannot hold, so that no record has it."""
+    return type(key) is int and not isinstance(error, FieldTypeError)
+
+
+class _NoSuchKey(FieldError, KeyError):
+    """A key that is out of range. Earlier releases raised only ``FieldError``."""
+
+    __str__ = FieldError.__str__
+
+
 class TypedIndex(_Rows[T], Generic[T, K]):
     """The rows of a ``TypedTable`` by the keys of an ``Index``: ``tx.table(Airport.by_icao)``.
 
     ``index[key]``, ``key in index`` and ``del index[key]`` work as for a dict. A slice of keys is a
     range that excludes its end, and iterating gives all rows in the order of the index.
+    ``reversed(index)`` and ``index[high:low:-1]`` go backwards.
     """
 
     __module__ = "quorate"
@@ -154,27 +171,40 @@ class TypedIndex(_Rows[T], Generic[T, K]):
         return (*parts, *key[len(self._kinds) :])
 
     @overload
-    def __getitem__(self, key: slice[K | None, K | None, None]) -> Iterator[T]: ...
+    def __getitem__(self, key: slice[K | None, K | None, _Step]) -> Iterator[T]: ...
     @overload
     def __getitem__(
-        self: TypedIndex[T, tuple[A, B]], key: slice[A | None, A | None, None]
+        self: TypedIndex[T, tuple[A, B]], key: slice[A | None, A | None, _Step]
     ) -> Iterator[T]: ...
     @overload
     def __getitem__(self, key: K) -> T: ...
     def __getitem__(self, key: Any) -> Any:
         if isinstance(key, slice):
             return self._each(self._table[self._key(key.start) : self._key(key.stop) : key.step])
-        return self._one(self._table[self._key(key)])
+        try:
+            return self._one(self._table[self._key(key)])
+        except FieldError as error:
+            if _is_out_of_range(key, error):
+                raise _NoSuchKey(*error.args) from None
+            raise
+
+    def __reversed__(self) -> Iterator[T]:
+        return self._each(reversed(self._table))
 
     def __contains__(self, key: K) -> bool:
-        return self._key(key) in self._table
+        return self.get(key) is not None
 
     def __delitem__(self, key: K) -> None:
         del self._table[self._key(key)]
 
     def get(self, key: K) -> T | None:
         """The row with this key, or None."""
-        row: T | None = self._one(Table.get(self._table, self._key(key)))
+        try:
+            row: T | None = self._one(Table.get(self._table, self._key(key)))
+        except FieldError as error:
+            if _is_out_of_range(key, error):
+                return None
+            raise
         return row
 
     @overload
