@@ -46,11 +46,15 @@ const BENCHES: &[&str] = &[
 
 /// Runs the tests: with `shipped` on the package as users have it, with `newest` under other
 /// Pythons. `share`, `examples` and `style` are the jobs into which CI divides them. `bench` runs
-/// the comparison with the alternatives in Python. Other arguments go to pytest.
+/// the comparison with the alternatives in Python, and `planted` the random deployments on planted
+/// bugs. Other arguments go to pytest.
 pub(crate) fn run(args: &[String]) -> Result<(), String> {
     let python = chosen_python();
     if args.first().is_some_and(|first| first == "bench") {
         return bench(&Environment::make(&python)?, &args[1..]);
+    }
+    if args == ["planted"] {
+        return planted(&Environment::make(&python)?);
     }
     let profile = if args == ["shipped"] { "shipped" } else { programs::PROFILE };
     let tools = Environment::with_package(&python, profile)?;
@@ -89,6 +93,13 @@ fn share(which: &str) -> Result<Vec<String>, String> {
     // The first share takes all that the others do not, wherever pytest finds it.
     let others = others.iter().map(|(_, file)| file.as_str()).chain(EXAMPLES.iter().copied());
     Ok(others.map(|file| format!("--ignore={file}")).collect())
+}
+
+/// Builds the package with the planted bugs of schemas, and demands that each is found. The next
+/// run of the tests builds it without them again.
+fn planted(tools: &Environment) -> Result<(), String> {
+    tools.run("maturin", &[&develop("dev")[..], &["--features=quorate/planted-bugs"]].concat())?;
+    tools.run("python", &["tests/deployments.py", "--planted"])
 }
 
 /// The examples in the docstrings, types, lints and formatting.
