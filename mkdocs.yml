@@ -93,6 +93,7 @@ nav:
       - Indexes: guides/indexes.md
       - Expiry: guides/expiry.md
       - Shell, import and export: guides/shell.md
+      - Deploying a new version: guides/deployments.md
       - Schema changes: guides/schema-changes.md
       - Procedures: guides/procedures.md
       - Worker processes: guides/workers.md
