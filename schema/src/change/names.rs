@@ -7,9 +7,9 @@
 //! had all the names that the program declares, the program is of that time.
 //!
 //! **Any other version** is read as a change of the present. Each declaration has a list of things
-//! that it may mean, and the rule pairs as many as it can with a thing of their own. A `was` chooses
-//! first, then a present name, then an earlier one. A `drop` comes last, and so never takes what the
-//! schema declares.
+//! that it may mean, and the rule pairs as many as it can with a thing of their own. A `was`
+//! chooses first, then a present name, then an earlier one. A `drop` comes last, and so never takes
+//! what the schema declares.
 //!
 //! After `email` became `login`, and a new field became `email`:
 //!
@@ -85,7 +85,8 @@ impl Dictionary {
     }
 
     /// A refusal if a program drops the first name of a thing, and declares the name under which
-    /// this data's application shows it. Only a `was` links these two, and the values would be lost.
+    /// this data's application shows it. Only a `was` links these two, and the values would be
+    /// lost.
     #[doc(hidden)]
     pub fn mistaken_drop_in(&self, program: &Dictionary) -> Option<SchemaDiff> {
         if !program.has_drops() || program.is_changed() {

@@ -2,7 +2,8 @@
 //!
 //! A program that drops a field no longer gives it a value. Zero is no valid value under a unique
 //! index or a rule of expiry, so such a field becomes nullable until it is gone. `keep` deletes
-//! nulls first, so a worker or guest also ends that rule. A node cannot: the older ones would renew it.
+//! nulls first, so a worker or guest also ends that rule. A node cannot: the older ones would renew
+//! it.
 
 use quorate_planted::plant;
 
