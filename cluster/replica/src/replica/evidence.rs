@@ -78,15 +78,14 @@ pub(super) fn is_outdated(view: &View<'_>, record: &Record) -> bool {
         return true;
     }
     plant!(node.settings, CopyOfWinnerLeads, return false);
-    let has_rank = |id| node.member_list.rank(id).is_some_and(|rank| rank > 0);
-    let may_lack_entries = core.bound().is_some();
-    if node.rollback.was_restored() {
-        // Once the peer is there, the election compares the logs.
-        return !may_lack_entries || !loss::told_ends(node).any(|(_, peer)| has_rank(peer));
+    // A node stores a generation before it claims it (`pair`), so this one has lost entries.
+    if core.bound().is_none() {
+        return true;
     }
-    // A winner may claim again before it has stored the entry that gives its learner a rank.
-    let mut members = core.config().current.iter().map(|member| member.identity.node);
-    !may_lack_entries && !members.any(|id| id != node.identity().node && has_rank(id))
+    // It knows that, and so the election compares the logs. A copy must first meet its peer, since
+    // its configuration may not name that node.
+    let has_rank = |id| node.member_list.rank(id).is_some_and(|rank| rank > 0);
+    node.rollback.was_restored() && !loss::told_ends(node).any(|(_, peer)| has_rank(peer))
 }
 
 /// The newest transaction in the entries that the core holds.

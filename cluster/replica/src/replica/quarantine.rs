@@ -21,6 +21,7 @@ macro_rules! context {
             member_list: &$replica.node.member_list,
             record: $replica.node.register.own(),
             is_held: $replica.stage.member().is_some_and(|it| it.is_held()),
+            is_outdated: $replica.stage.member().is_some_and(|it| it.is_outdated()),
             awaited_voters: &$replica.node.awaited_voters,
             core: $replica.stage.member().map(|it| it.core()),
             is_joining: matches!($replica.stage, Stage::Joining(_)),

@@ -43,8 +43,14 @@ impl World {
         self.insist(best)
     }
 
-    /// The winner's disk is copied once its peer is no member any more. The peer returns and fails
-    /// again, the same node wins again, and then the copy is put back.
+    /// The winner's disk is copied while its absent peer is still a learner.
+    pub(super) fn restore_early_winner(&mut self, voters: [usize; 2]) -> Result<(), String> {
+        self.kill_with_data(voters[1]);
+        self.commit_within(READY_MS)?;
+        self.copy_and_restore(voters)
+    }
+
+    /// The winner's disk is copied once its peer is no member any more.
     pub(super) fn restore_winner(&mut self, [winner, peer]: [usize; 2]) -> Result<(), String> {
         self.kill_with_data(peer);
         let is_forgotten = |world: &World| {
@@ -55,6 +61,12 @@ impl World {
         if !is_forgotten(self) {
             return Ok(());
         }
+        self.copy_and_restore([winner, peer])
+    }
+
+    /// After the copy the peer returns and fails again, the same node wins again, and then the copy
+    /// is put back.
+    fn copy_and_restore(&mut self, [winner, peer]: [usize; 2]) -> Result<(), String> {
         self.run_for(1_000, 2_500)?; // until its disk knows that this is committed
         let copy = self.machines[winner].copy();
         self.end_faults();
@@ -112,7 +124,9 @@ mod tests {
 
     #[test]
     fn a_pair_becomes_whole_after_each_slip() {
-        for slip in [World::recover_after_damage as Slip, World::restore_winner] {
+        let slips: [Slip; 3] =
+            [World::recover_after_damage, World::restore_winner, World::restore_early_winner];
+        for slip in slips {
             (1..=3).for_each(|seed| assert_eq!(make(slip, seed, None), Ok(()), "seed {seed}"));
         }
     }

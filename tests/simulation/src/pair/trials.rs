@@ -120,6 +120,7 @@ impl World {
             7 => self.recover_both(voters)?,
             8 if are_synced => self.recover_after_damage(voters)?,
             9 if are_synced => self.restore_winner(voters)?,
+            10 if are_synced => self.restore_early_winner(voters)?,
             _ => self.fail_over(voters)?,
         }
         self.end_faults();

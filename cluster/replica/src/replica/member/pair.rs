@@ -60,6 +60,10 @@ impl Member {
         self.pairing.is_held()
     }
 
+    pub(in super::super) fn is_outdated(&self) -> bool {
+        self.pairing.is_outdated()
+    }
+
     pub(super) fn pair_deadline(&self, node: &Node) -> Ticks {
         if !pair::is_paired(node, &self.core) {
             return NEVER;

@@ -43,6 +43,10 @@ impl Pairing {
         is_held
     }
 
+    pub(crate) fn is_outdated(&self) -> bool {
+        self.hold == Some(Hold::Outdated)
+    }
+
     fn next_hold(&self, view: &View<'_>) -> Option<Hold> {
         let View { node, core, .. } = *view;
         match (node.register.found, self.hold) {

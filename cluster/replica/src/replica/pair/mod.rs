@@ -375,11 +375,15 @@ fn next_content(
     }
     let is_tentative = peer(view).is_some_and(|peer| node.peers.knows_tentative_claims(peer.node));
     plant!(node.settings, TentativeClaimBesideOlderNode, is_tentative = true);
-    if claims && is_tentative {
+    let content = if claims && is_tentative {
         let claimant = found.claimant.filter(|it| has_marked || *it != node.identity().node);
-        return core.tentative_swap_for(&Content { round: found.round, claimant });
-    }
-    core.swap_for(&found.round, claims).map(|round| Content { round, claimant: None })
+        core.tentative_swap_for(&Content { round: found.round, claimant })
+    } else {
+        core.swap_for(&found.round, claims).map(|round| Content { round, claimant: None })
+    };
+    // A record that is ahead of its winner's disk must prove a rollback (`evidence`). So a new
+    // generation waits until its entry is stored.
+    content.filter(|new| new.round == found.round || new.round.generation.1 <= core.durable())
 }
 
 /// Without a leader the reports are also signs of life, as no heartbeats flow.

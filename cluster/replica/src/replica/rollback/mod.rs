@@ -26,7 +26,9 @@
 //! 2. A peer objects to a voter that returns after another incarnation ran in its place, since the
 //!    disks were swapped (`displaced`).
 //! 3. A node suspects itself if the file of its [`Memory`] is a copy or is damaged
-//!    (`storage/memory`). The peers that know more may be down.
+//!    (`storage/memory`). The peers that know more may be down. So does the only voter of a pair
+//!    if the arbiter's record is ahead of its log (`evidence`): it must not use its earlier win
+//!    while it fetches the entries that it has lost.
 //! 4. A founder that restarts as the only voter, before the first commit, suspects itself
 //!    (`start`). Its disk names no other voter, so it asks the nodes that were to join.
 //!

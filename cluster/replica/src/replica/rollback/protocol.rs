@@ -46,6 +46,8 @@ pub(crate) struct Context<'a> {
     pub(crate) record: Option<&'a Record>,
     /// The pair keeps this node from leading, whatever entries it gives up.
     pub(crate) is_held: bool,
+    /// The reason is that the arbiter's record is ahead of this only voter's log.
+    pub(crate) is_outdated: bool,
     /// The nodes that were to join this founder.
     pub(crate) awaited_voters: &'a [NodeId],
     /// None unless the node is a member.
@@ -231,6 +233,12 @@ impl Rollback {
                 out.extend(peers.flat_map(|quarantined| ask(quarantined.identity)));
                 self.look_at_reports(context, &mut out);
             }
+        } else if context.is_outdated && self.says.trust == Trust::Plain {
+            warn!(
+                "the arbiter's record shows that this node was restored from an old copy, so it \
+                 cannot vote yet. Start the other node"
+            );
+            out.extend([Effect::Trust(Trust::Suspect), Effect::HoldBack]);
         } else if let Some(core) = context.core {
             out.extend(self.look_at_catching_up(context, core));
             if self.is_unstored && now >= self.stored_at + STORE_EVERY_MS {
