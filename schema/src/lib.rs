@@ -47,6 +47,7 @@ pub use change::{
     applied::{LeftOut, PlanOptions, SchemaPlan},
     evolution::Gap,
     omissions::Omissions,
+    renames::Renames,
 };
 pub use ddl::{MAX_DDL_BYTES, SchemaError, SchemaErrors, is_name_char};
 pub use decimal::{MAX_DECIMAL_DIGITS, compare_decimals};

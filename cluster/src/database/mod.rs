@@ -6,6 +6,7 @@
 
 // The documentation lists methods in the order of their modules, so the most used come first.
 mod open;
+mod rename_note;
 mod restore_note;
 
 mod data;

@@ -14,6 +14,7 @@ use tracing::info;
 
 use super::Database;
 use super::node::Node;
+use super::rename_note::RenameNote;
 use super::restore_note::RestoreNote;
 use super::route::Route;
 use crate::address::Address;
@@ -427,6 +428,12 @@ impl Opening<'_> {
         let inspector =
             durability.zip(files).map(|(it, files)| Arc::new(Inspector::new(it, files)));
         let past = storage.as_ref().map_or(Past::None, Storage::past);
+        let rename_note = durability.map(|it| RenameNote::read(&it.folder));
+        if let Some((note, storage)) = rename_note.as_ref().zip(storage.as_ref()) {
+            let refused = |error| OpenError::Cluster(ClusterError::Schema(error));
+            note.check(&dictionary, storage).map_err(refused)?;
+        }
+        let renames = dictionary.renames();
         let note = RestoreNote::of(durability);
         let reminder = match (past, &start) {
             (Past::None | Past::Promised { .. }, Start::Plain) => note.reminder(nodes.len())?,
@@ -472,6 +479,9 @@ impl Opening<'_> {
         wait_until_ready(checked, &mut runtime)
             .map_err(|error| Failed { backup: runtime.backup(), ..error.into() })?;
         note.clear();
+        if let Some(note) = rename_note {
+            note.replace(&renames);
+        }
         let route =
             Route::cluster(engine.clone(), shared.clone(), procedures.clone(), checked.params());
         let node = Some(Arc::new(Node::new(shared, runtime, Arc::clone(&sweeper))));

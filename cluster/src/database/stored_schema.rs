@@ -9,6 +9,7 @@ use quorate_engine::{DatabaseParams, EvolveError, Index};
 use quorate_log::{Key, ReadFolder, Untouched};
 use quorate_schema::{Dictionary, SchemaDiff};
 
+use super::rename_note::RenameNote;
 use super::{Database, OpenError, Options};
 use crate::disk;
 use crate::replica::{Lineage, SchemaVerdict};
@@ -19,6 +20,7 @@ use crate::storage::Storage;
 pub struct NodeSchema {
     storage: Storage,
     lineage: Lineage,
+    rename_note: RenameNote,
 }
 
 impl NodeSchema {
@@ -41,7 +43,8 @@ impl NodeSchema {
         let [log, a, b] = quorate_durable::PARTS.map(disk);
         let disks = Disks { log, checkpoints: [a, b] }.unlock(key, former_key)?;
         let storage = Storage::open(disks, disk::storage_params(&Durability::sync(folder)))?;
-        Ok(storage.lineage().map(|lineage| Self { storage, lineage }))
+        let rename_note = RenameNote::read(folder);
+        Ok(storage.lineage().map(|lineage| Self { storage, lineage, rename_note }))
     }
 
     /// The schema, under the names of the data.
@@ -61,6 +64,9 @@ impl NodeSchema {
         schema: &Dictionary,
         params: DatabaseParams,
     ) -> Result<Result<Option<SchemaDiff>, EvolveError>, OpenError> {
+        if let Err(refusal) = self.rename_note.check(schema, &self.storage) {
+            return Ok(Err(refusal));
+        }
         let wanted = match self.lineage.judge(schema) {
             SchemaVerdict::Fits => return Ok(Ok(None)),
             SchemaVerdict::Refused(diff) => return Ok(Err(EvolveError::Refused(diff))),

@@ -152,8 +152,11 @@ impl Schema {
     pub(crate) fn meaning_of(&self, program: &Dictionary) -> Result<Dictionary, EvolveError> {
         let data = self.dictionary.as_stored();
         // A program that has opened the data before may be older than the names that it has now.
-        let mistaken =
-            || self.dictionary.mistaken_drop_in(program).filter(|_| !self.programs.know(program));
+        let mistaken = || {
+            let renames = self.dictionary.renames();
+            let refusal = program.mistaken_drop(&renames, || Some(Dictionary::clone(&data)));
+            refusal.filter(|_| !self.programs.know(program))
+        };
         if let Some(refusal) = data.confusion_with(program).or_else(mistaken) {
             return Err(EvolveError::Refused(refusal));
         }

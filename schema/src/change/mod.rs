@@ -12,9 +12,10 @@
 //! ```
 //!
 //! * **Names.** The data keeps the first name of each thing for good (`past`), so a rename costs
-//!   nothing. `names` is the one rule for what a program's name means, among the `holders` that it
-//!   has had. `words` then translates between both sets of names, `indexes` pairs indexes by their
-//!   fields, and `kept` stores both sets in one text. `users` says who follows a rename.
+//!   nothing. `names` is the one rule for what a program's name means, with its `choice` among the
+//!   `holders` that the name has had. `words` then translates between both sets of names, `indexes`
+//!   pairs indexes by their fields, and `kept` stores both sets in one text. `users` says who
+//!   follows a rename, and `renames` guards those that only an application knows.
 //! * **Fit.** `fit` is the one rule for whether a program can work on the data, and `omissions`
 //!   keeps its inserts valid where it lacks a field.
 //! * **New dictionaries.** `joint` and `branch` add what a program needs, and `reduced` removes
@@ -37,6 +38,7 @@ pub(crate) mod applied;
 pub(crate) mod arranged;
 mod branch;
 mod changed;
+mod choice;
 pub(crate) mod diff;
 mod drops;
 pub(crate) mod editor;
@@ -53,6 +55,7 @@ mod numbered;
 pub(crate) mod omissions;
 pub(crate) mod past;
 mod reduced;
+pub(crate) mod renames;
 mod rules;
 mod strict;
 pub(crate) mod users;

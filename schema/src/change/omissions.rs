@@ -7,7 +7,7 @@
 
 use quorate_planted::plant;
 
-use super::drops::Things;
+use super::drops::{Thing, Things};
 use super::holders::NOW;
 use super::names::{Asker, Meaning};
 use super::past::{Kind, Place, Scope};
@@ -41,6 +41,23 @@ impl Dictionary {
     pub fn loosened_for(&self, program: &Dictionary) -> Option<Dictionary> {
         let may_matter = !program.past.dropped.is_empty() && !program.is_file();
         may_matter.then(|| self.omissions(program, Asker::Application).loosened)?
+    }
+
+    /// A warning for each `keep` rule of this data whose field a node's application drops.
+    #[doc(hidden)]
+    pub fn warnings_on_keep(&self, program: &Dictionary) -> Vec<String> {
+        let gone = if program.is_file() { Things::new() } else { self.dropped_by(program) };
+        let is_kept_by = |(place, thing): &(Place, Thing)| {
+            gone.contains(thing) && self.is_ruled(place.0, &thing.1, &[RuleKind::Keep])
+        };
+        let warning = |(place, _)| {
+            format!(
+                "the `keep` rule by {} deletes this node's new records first, because its schema \
+                 drops that field. The rule ends once all nodes run this version",
+                self.full_name(place)
+            )
+        };
+        self.things().filter(is_kept_by).map(warning).collect()
     }
 
     /// True if `changed`, in its logged form, does nothing to this data but what

@@ -173,7 +173,8 @@ impl SchemaChanges {
         }
         match node.lineage.judge(&node.brought) {
             Verdict::Fits => {
-                for warning in node.lineage.dictionary.warnings_on_names(&node.brought) {
+                let (data, own) = (&node.lineage.dictionary, &node.brought);
+                for warning in [data.warnings_on_names(own), data.warnings_on_keep(own)].concat() {
                     warn!("{warning}");
                 }
                 Some(Effect::Settled)
