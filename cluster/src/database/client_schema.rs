@@ -25,13 +25,14 @@ impl Database {
         &self,
         program: &Dictionary,
     ) -> Result<Result<(), String>, SchemaChangeError> {
-        if let Some(misfit) = self.dictionary().misfit_of_client(program) {
+        let data = self.as_offered(self.dictionary());
+        if let Some(misfit) = data.misfit_of_client(program) {
             return Ok(Err(misfit));
         }
         if self.guest().is_some_and(|guest| guest.request_queue.is_read_only()) {
             return Ok(Ok(()));
         }
-        let omissions = self.dictionary().omissions_of_client(program);
+        let omissions = data.omissions_of_client(program);
         if !omissions.left_out.is_empty() {
             warn!(
                 "this application leaves out {}, so its inserts may collide or expire at once. \
@@ -57,11 +58,21 @@ impl Database {
         Ok(Ok(()))
     }
 
+    /// A dictionary of this client under its node's names. The application's own names would count
+    /// as names of the data, and could change what the rule makes of them.
+    fn as_offered(&self, shown: &Dictionary) -> Dictionary {
+        match self.guest() {
+            Some(guest) => shown.as_stored().seen_by(&guest.offered),
+            None => shown.clone(),
+        }
+    }
+
     /// False if there was nothing to do, or another process has done it.
     fn loosen(&self, program: &Dictionary) -> Result<bool, SchemaChangeError> {
         for _ in 0..TRIES_MAX {
             let from = self.dictionary();
-            let Some(to) = from.omissions_of_client(program).loosened else { return Ok(false) };
+            let omissions = self.as_offered(from).omissions_of_client(program);
+            let Some(to) = omissions.loosened else { return Ok(false) };
             match self.change_schema_as_stored(from, &to) {
                 Err(SchemaChangeError::Stale) => {}
                 changed => return changed.map(|_| true),

@@ -60,6 +60,8 @@ pub(crate) struct Guest {
     /// Only a worker has one.
     pub(crate) owner: Option<Arc<OwnerLink>>,
     pub(crate) recency: Arc<Recency>,
+    /// The schema that the node showed at first, before it got the names of this application.
+    pub(crate) offered: Dictionary,
     /// A forked child has no receiver to wait for.
     process: u32,
 }
@@ -83,8 +85,8 @@ impl Guest {
             (found, _) => found?,
         };
         let broken = |why| GuestError::Broken { addr: found.address.clone(), why };
-        let dictionary = copy::parse(&found.admitted.ddl).map_err(|why| broken(why.to_string()))?;
-        let dictionary = named_for(&dictionary, &options);
+        let offered = copy::parse(&found.admitted.ddl).map_err(|why| broken(why.to_string()))?;
+        let dictionary = named_for(&offered, &options);
         let (watch, waker) = Watch::new().map_err(GuestError::Io)?;
         let request_queue = Arc::new(RequestQueue::new(waker, &options));
         let (name, params) = (&found.admitted.name, options.database.clone());
@@ -103,8 +105,8 @@ impl Guest {
             Receiver::new(engine.applier(), Arc::clone(&request_queue), watch, address, options);
         let follow = move || receiver.run(found);
         Thread::named("quorate-guest").spawn(follow).map_err(GuestError::Io)?;
-        let guest =
-            Arc::new(Self { request_queue, owner: None, recency, process: std::process::id() });
+        let process = std::process::id();
+        let guest = Arc::new(Self { request_queue, owner: None, recency, offered, process });
         guest.request_queue.await_first_image(reached, canceller.as_ref())?;
         guest.recency.govern(&engine, freshness);
         Ok((engine, guest))

@@ -120,7 +120,8 @@ impl Guest {
         let (request_queue, is_alone) =
             (Arc::new(RequestQueue::new(waker, &options)), met.offer.node.is_none());
         let link = Arc::new(OwnerLink::new(Arc::clone(&request_queue), name, is_alone));
-        let dictionary = super::named_for(&copy::parse(&met.offer.ddl)?, &options);
+        let offered = copy::parse(&met.offer.ddl)?;
+        let dictionary = super::named_for(&offered, &options);
         let described = (met.offer.name.as_str(), dictionary, is_alone);
         let attachment = Attachment::open(described, options.database, link.clone());
         let attachment = attachment.map_err(|error| match error {
@@ -147,6 +148,7 @@ impl Guest {
                 request_queue,
                 owner: Some(link),
                 recency,
+                offered,
                 process: std::process::id(),
             }),
         ))
