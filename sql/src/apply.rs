@@ -152,6 +152,11 @@ fn plan_with(
         .then(|| format!("the schema declares the database {given}, but this one is {own}"));
     let left_out = plan.left_out.iter().filter(|it| !is_internal(&it.owner));
     let mut names: Vec<String> = left_out.map(ToString::to_string).collect();
+    // A schema often has only some of the classes, which must not hide a forgotten field.
+    names.sort_by_key(|name| name.starts_with("the class "));
+    let has_rule = names.iter().any(|name| name.starts_with("the rule "));
+    let for_rule =
+        if has_rule { "; for a rule, ALTER TABLE t SET EXPIRES NEVER or KEEP ALL" } else { "" };
     if names.len() > NAMED_MAX {
         let more = names.split_off(NAMED_MAX).len();
         names.push(format!("and {more} more"));
@@ -159,7 +164,8 @@ fn plan_with(
     let kept = (!names.is_empty()).then(|| {
         format!(
             "the database keeps {}, which the schema leaves out. To remove a class or field, name \
-             it in a `drop`; for an index that no schema file declares, run DROP INDEX",
+             it in a `drop`, as it is stored; for an index that no schema file declares, run DROP \
+             INDEX{for_rule}",
             names.join(", ")
         )
     });

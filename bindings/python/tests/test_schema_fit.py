@@ -12,11 +12,12 @@ from pathlib import Path
 
 import pytest
 import quorate
-from kit import until
+from kit import free_addresses, until
 from quorate.testing import LocalCluster
 from served_cluster import ServedCluster
 
 FIRST = "class User { string name; nullable string bio; string price; unique tree<name> by_name; };"
+SECRET = "the secret of all nodes"
 STRICT = "class User { string name; string bio; string price; tree<name> by_name; };"
 
 
@@ -79,14 +80,59 @@ def test_a_strict_change_is_replayed_from_the_log(tmp_path: Path) -> None:
         assert [*db.sql("SELECT price FROM User ORDER BY name")] == [(None,), (Decimal("1.5"),)]
 
 
-def test_opening_refuses_to_drop_a_field_by_its_former_name(tmp_path: Path) -> None:
-    with quorate.open(
-        "shop", declared("class A { string title was name; };"), folder=tmp_path
-    ) as db:
-        db.sql("INSERT INTO A VALUES ('kept')")
-    tidied = declared('class A { string title = ""; drop field name; };')
-    with pytest.raises(quorate.OpenError, match="declare `title was name`"):
-        quorate.open("shop", tidied, folder=tmp_path)
+@pytest.mark.parametrize("is_node", [False, True])
+def test_opening_refuses_to_drop_a_field_by_its_former_name(tmp_path: Path, is_node: bool) -> None:
+    cluster = quorate.Cluster(0, free_addresses(1), secret=SECRET) if is_node else None
+
+    def start(fields: str) -> quorate.Database:
+        schema = declared(f"class A {{ int4 id; {fields} }};")
+        return quorate.open("shop", schema, folder=tmp_path, cluster=cluster)
+
+    with start("string title was name;") as db:
+        db.sql("INSERT INTO A VALUES (1, 'kept')")
+    for tidied in ["title", "head was title"]:
+        with pytest.raises(quorate.OpenError, match="`drop` would erase its values"):
+            start(f'string {tidied} = ""; drop field name;')
+    with start("string head was title was name;") as db:
+        assert db.sql("SELECT head FROM A").scalar() == "kept"
+    with start('string head = ""; drop field head was title was name;') as db:
+        assert db.sql("SELECT head FROM A").scalar() == ""
+
+
+def test_a_node_that_drops_the_field_of_keep_warns(
+    tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    cluster = quorate.Cluster(0, free_addresses(1), secret=SECRET)
+    for fields in ["int8 rank; keep 9 by<rank>;", "drop field rank;"]:
+        schema = declared(f"class Cart {{ int8 id; {fields} }};")
+        quorate.open("shop", schema, folder=tmp_path, cluster=cluster).close()
+    until(lambda: "the `keep` rule by Cart.rank deletes" in caplog.text)
+
+
+def test_a_running_worker_does_not_move_to_another_field_of_the_dropped_name(
+    share_dir: None, caplog: pytest.LogCaptureFixture
+) -> None:
+    first, reused, dropped = (
+        declared(f'class User {{ {fields} string email = "new"; }};')
+        for fields in ["", "string login was email;", "drop field login;"]
+    )
+    with quorate.open("shop", declared(""), shared=True) as owner:
+        owner.apply_schema(first)
+        owner.sql("INSERT INTO User VALUES ('old')")
+        with quorate.attach("shop", first) as old:
+            owner.apply_schema(reused)
+            assert old.sql("SELECT email FROM User").scalar() == "old"
+            owner.apply_schema(dropped)
+            with pytest.raises(quorate.Error, match="no such column"):
+                old.sql("UPDATE User SET email = 'overwritten'")
+    assert "means the dropped User.email can start again" in caplog.text
+
+
+def test_a_late_was_warns_of_the_field_that_it_hides(caplog: pytest.LogCaptureFixture) -> None:
+    with quorate.open("shop", declared("")) as db:
+        for field in ["note", "remark", "remark was note"]:
+            db.apply_schema(declared(f'class Order {{ string {field} = ""; }};'))
+    assert "the present Order.remark gets another name" in caplog.text
 
 
 def test_opening_warns_of_empty_texts(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:

@@ -143,6 +143,32 @@ impl Wish<'_> {
         marks::give_names(editor.labels(), after);
     }
 
+    /// Warns of each thing whose name the schema gives to another, without renaming it.
+    fn warnings_of_taken_names(&self) -> Vec<String> {
+        let Meaning { holders, found, .. } = &self.meaning;
+        let mut warnings = Vec::new();
+        for (place, name) in self.schema.places().filter(|(it, _)| it.1 != Kind::Index) {
+            let Some(there) = self.meaning.scope_in_data(place.0) else { continue };
+            let full_name = self.schema.full_name(place);
+            for holder in holders.named(there, place.1, name) {
+                let other = (there, place.1, holder.at);
+                let first = holders.data.first_name(other);
+                if self.gone.contains(&holders.data.thing(there, first)) {
+                    warnings.push(format!(
+                        "an older process that means the dropped {full_name} can start again, but \
+                         gets the other one of that name"
+                    ));
+                } else if holder.is_present && found.values().all(|it| *it != other) {
+                    warnings.push(format!(
+                        "the present {full_name} gets another name, so the application no longer \
+                         sees its values. Copy those that you need, and then drop {first}"
+                    ));
+                }
+            }
+        }
+        warnings
+    }
+
     /// Marks the durations, and warns of each that the data has as a plain integer.
     fn note_durations(&self, editor: &mut Editor<'_>, all: &[(String, String)]) -> Vec<String> {
         let place_of = |(class, field): &(String, String)| -> Option<Place> {
@@ -248,6 +274,7 @@ impl Dictionary {
         warnings.extend(wish.note_durations(&mut editor, &options.durations));
         warnings.extend(self.tighten(&mut editor, &joined, (schema, words), options));
         warnings.extend(self.warning_of_drops(&wish.gone));
+        warnings.extend(wish.warnings_of_taken_names());
         warnings.extend(self.warnings_of_new_keys(schema, words));
         for (class, written) in joined.classes.iter().zip(&mut editor.schema.classes) {
             let events = self.namesake(class).into_iter().flat_map(|old| {
@@ -362,9 +389,11 @@ impl Dictionary {
                     );
                 }
             }
-            for rule in
-                data.rules_of(class.id).filter(|it| words.rule(wanted.id, it.kind).is_none())
-            {
+            let rules = data.rules_of(class.id).filter(|it| {
+                words.rule(wanted.id, it.kind).is_none()
+                    && !gone.contains(&(class.name.clone(), it.field.to_owned()))
+            });
+            for rule in rules {
                 let text = format!("the rule `{}` of {}", rule.kind.word(), named.name);
                 note(marks::rule_name(rule.kind), text);
             }

@@ -13,10 +13,10 @@ use super::indexes::IndexPairs;
 use super::past::{Kind, Place, Scope};
 use super::users::User;
 use crate::clustering::Clustering;
-use crate::ddl::marks::free_field_name;
+use crate::ddl::marks::{free_field_name, given_names};
 use crate::ddl::names::free_name;
 use crate::dictionary::starts_with;
-use crate::{Dictionary, IndexDef};
+use crate::{Dictionary, FieldDef, IndexDef};
 
 impl Dictionary {
     /// True if it names no former names and drops nothing: it is its own [`Dictionary::as_stored`].
@@ -114,7 +114,12 @@ impl Dictionary {
         }
         let (words, is_copy) = (program.in_words_of(self), program.is_changed());
         let mut names: BTreeMap<Place, &str> = BTreeMap::new();
-        for (place, found) in self.twins(&words) {
+        let mut twins = self.twins(&words);
+        for withheld in self.heirs_of_dropped(program, &labels) {
+            labels.remove(&withheld);
+            twins.retain(|(_, found)| *found != withheld);
+        }
+        for (place, found) in twins {
             // A label that the program does not know yet replaces the program's name, unless the
             // program has adopted the thing: then it goes on as an older program does.
             let label = labels.get(&found);
@@ -162,6 +167,31 @@ impl Dictionary {
             }
         }
         seen
+    }
+
+    /// The fields to which `schema apply` has given the name of one that a running client declares,
+    /// and that is dropped now. That client must fail on the name, and not move to another field.
+    fn heirs_of_dropped(
+        &self,
+        client: &Dictionary,
+        labels: &BTreeMap<Place, String>,
+    ) -> Vec<Place> {
+        let User::Client { named } = &client.user else { return Vec::new() };
+        // A dropped field leaves a placeholder at its position.
+        let is_dropped = |(scope, kind, at): &&Place| {
+            let Scope::Class(class) = scope else { return false };
+            let field = self.classes.get(*class).and_then(|class| class.fields.get(*at));
+            *kind == Kind::Field && field.is_some_and(FieldDef::is_placeholder)
+        };
+        let dropped: BTreeSet<(Scope, &String)> =
+            named.iter().filter(is_dropped).map(|it| (it.0, client.name_of(*it))).collect();
+        let heirs = labels.iter().filter(|(place, label)| {
+            place.1 == Kind::Field
+                && dropped.contains(&(place.0, label))
+                && given_names(&self.labels())
+                    .contains_key(&self.thing(place.0, self.name_of(**place)))
+        });
+        heirs.map(|(place, _)| *place).collect()
     }
 
     /// A name for each thing. A program's names come first, then labels, then the names of the
