@@ -85,6 +85,11 @@ class Scope:
         self.former = {at: it for at, it in self.former.items() if self.names[at] in self.spent}
         self.dropped = []
 
+    def may_leave(self, number: int) -> bool:
+        """False if another field needs this one's name in its ``was``, as in ``tidy``."""
+        needed = (names for at, names in self.former.items() if self.names[at] in self.spent)
+        return self.keeps_past or all(self.names[number] not in names for names in needed)
+
     def _past(self, number: int) -> list[str]:
         """Its names so far, as the next version has to list them."""
         name, former = self.names[number], self.former.get(number, [])
@@ -127,11 +132,24 @@ class Version:
     fields: dict[int, Field] = field(default_factory=dict)
     #: The field by which records expire, and after how many days.
     expiry: tuple[int, int] | None = None
-    #: The last change, and the orders in which it may be deployed.
-    change: str = "first"
+    #: The changes since the version before, and the orders in which they may be deployed.
+    changes: tuple[str, ...] = ()
     orders: tuple[str, ...] = EITHER
     #: The highest number of a field or member so far.
     newest: int = 0
+    #: The names of the fields in each version before.
+    history: list[dict[int, str]] = field(default_factory=list)
+    #: A field's name and its declaration each change once in a version. These have changed.
+    named: set[int] = field(default_factory=set)
+    edited: set[int] = field(default_factory=set)
+
+    def looks_earlier(self) -> bool:
+        """True if a rename gives it names that an earlier version had for other fields. Nothing
+        need tell the two apart then, and ``apply`` asks for a ``was``."""
+        own = self.names.names
+        earlier = (it for it in self.history[:-1] if {*it.values()} >= {*own.values()})
+        is_twin = any(not own.items() <= it.items() for it in earlier)
+        return is_twin and not self.names.keeps_past and "rename" in self.changes
 
     def free_name(self, dice: Random) -> str | None:
         names = self.names
@@ -144,8 +162,20 @@ class Version:
         numbers = [number for number, declared in self.fields.items() if fits(declared)]
         return dice.choice(numbers) if numbers else None
 
+    def take(
+        self, dice: Random, changed: set[int], fits: Callable[[Field], object] = bool
+    ) -> int | None:
+        """Picks a field that is not among the changed ones, and adds it to them."""
+        number = self.pick(dice, fits)
+        if not number or number in changed:
+            return None
+        changed.add(number)
+        return number
+
     def add_field(self, name: str, declared: Field) -> None:
         self.newest += 1
+        self.named.add(self.newest)
+        self.edited.add(self.newest)
         self.fields[self.newest] = declared
         self.names.add(self.newest, name)
 
@@ -215,21 +245,30 @@ def next_version(dice: Random, before: Version, is_applied: bool) -> Program:
     """Only ``apply`` makes a field required, or gives it its first name back beside a new one."""
     changes = [it for it in CHANGES if is_applied or it is not require]
     while True:
-        version, change = copy.deepcopy(before), dice.choice(changes)
+        version = copy.deepcopy(before)
+        version.history.append(before.names.names)
+        version.named.clear()
+        version.edited.clear()
         if not version.names.keeps_past and dice.random() < 0.6:
             tidy(dice, version)
-        orders, names = change(dice, version), version.names
+        made = [dice.choice(changes) for _ in range(dice.choice([1, 1, 2, 3]))]
+        if sum(it in ONCE for it in made) > 1 or tidy in made[1:]:
+            continue
+        allowed = [change(dice, version) or () for change in made]
+        version.orders = tuple(it for it in EITHER if all(it in orders for orders in allowed))
+        version.changes = tuple(change.__name__ for change in made)
+        names = version.names
         is_back = any(
             names.first[at] == names.names[at] != before.names.names[at]
             for at in before.fields
             if at in version.fields
         )
-        if orders and (is_applied or change is not reuse or not is_back):
-            version.change, version.orders = change.__name__, orders
+        is_possible = is_applied or not is_back or made == [rename]
+        if version.orders and is_possible and not version.looks_earlier():
             try:
                 return Program(version)
             except quorate.SchemaError:
-                assert change in (rename, reuse), "only two fields that swap names are refused"
+                assert {rename, reuse} & {*made}, "only two fields that swap names are refused"
 
 
 Orders = tuple[str, ...] | None
@@ -244,8 +283,10 @@ def add(dice: Random, version: Version, name: str | None = None) -> Orders:
 
 
 def drop(dice: Random, version: Version) -> Orders:
-    number, names = version.pick(dice), version.names
-    if not number or not names.keeps_past and names.names[number] in names.spent:
+    number, names = version.take(dice, version.named), version.names
+    if not number or not names.may_leave(number):
+        return None
+    if not names.keeps_past and names.names[number] in names.spent:
         return None
     names.drop(number)
     del version.fields[number]
@@ -255,7 +296,8 @@ def drop(dice: Random, version: Version) -> Orders:
 
 
 def rename(dice: Random, version: Version) -> Orders:
-    if not (number := version.pick(dice)) or not (name := version.free_name(dice)):
+    number, name = version.take(dice, version.named), version.free_name(dice)
+    if not number or not name or not version.names.may_leave(number):
         return None
     version.names.rename(number, name)
     return EITHER
@@ -292,7 +334,7 @@ def tidy(dice: Random, version: Version) -> Orders:
 
 
 def _edit(dice: Random, version: Version, fits: Callable[[Field], object], **changes: Any) -> bool:
-    if number := version.pick(dice, fits):
+    if number := version.take(dice, version.edited, fits):
         version.fields[number] = dataclasses.replace(version.fields[number], **changes)
     return bool(number)
 
@@ -312,7 +354,7 @@ def require(dice: Random, version: Version) -> Orders:
 
 
 def convert(dice: Random, version: Version) -> Orders:
-    if not (number := version.pick(dice, lambda it: it.type in CONVERSIONS)):
+    if not (number := version.take(dice, version.edited, lambda it: it.type in CONVERSIONS)):
         return None
     version.fields[number].type = CONVERSIONS[version.fields[number].type]
     return (APPLY_FIRST,)
@@ -332,7 +374,7 @@ def drop_member(dice: Random, version: Version) -> Orders:
 
 
 def change_index(dice: Random, version: Version) -> Orders:
-    number = version.pick(dice, lambda it: it.type not in CONVERSIONS)
+    number = version.take(dice, version.edited, lambda it: it.type not in CONVERSIONS)
     index = dice.choice([None, "plain", "unique"])
     if not number or index == (before := version.fields[number].index):
         return None
@@ -341,7 +383,7 @@ def change_index(dice: Random, version: Version) -> Orders:
 
 
 def change_expiry(dice: Random, version: Version) -> Orders:
-    if not (number := version.pick(dice, lambda it: it.type == "time")):
+    if not (number := version.take(dice, version.edited, lambda it: it.type == "time")):
         return None
     version.expiry = dice.choice([None, (number, 30), (number, 60)])
     return (APPLY_FIRST,)
@@ -352,3 +394,5 @@ CHANGES: list[Callable[[Random, Version], Orders]] = [
     *(make_optional, require, convert, add_member, drop_member, change_index, change_index),
     change_expiry,
 ]
+#: Two of these in one version could rename a thing twice, or drop a member under its new name.
+ONCE = (rename_other, drop_member)

@@ -69,7 +69,7 @@ class Site(ExitStack[None]):
             self.work()
             is_applied = isinstance(self, Applied)
             self.old, self.new = self.new, next_version(self.dice, self.new.version, is_applied)
-            self.steps.append(f"{self.new.version.change}:\n{self.new.schema.text}")
+            self.steps.append(f"{self.new.version.changes}:\n{self.new.schema.text}")
             self.prepare_records()
             self.deploy()
 
@@ -178,7 +178,7 @@ class Applied(Site):
         self.model.change_to(self.new.version, is_applied=True)
         self.model.drop_to(self.new.version)
         self.work()
-        if self.new.version.change in ("drop", "drop_member"):
+        if {"drop", "drop_member"} & {*self.new.version.changes}:
             assert any("cannot start again" in warning for warning in told)
             with pytest.raises(quorate.OpenError):
                 self.open(0, self.old)
@@ -258,7 +258,8 @@ class Standalone(Site):
         self.restart(0, self.new)
         self.model.change_to(self.new.version, is_applied=False)
         self.model.drop_to(self.new.version)
-        can_go_back = self.new.version.change in ("add", "rename", "reuse", "rename_other", "widen")
+        harmless = {"add", "rename", "reuse", "rename_other", "widen"}
+        can_go_back = harmless.issuperset(self.new.version.changes)
         for program in (self.old, self.new) if can_go_back else (self.new,):
             self.work()
             for version in (self.old, self.new) if can_go_back else (self.new,):
