@@ -150,11 +150,11 @@ fn plan_with(
     let (given, own) = (schema.name(), data.name());
     let other_name = (given != own)
         .then(|| format!("the schema declares the database {given}, but this one is {own}"));
-    let left_out = plan.left_out.iter().filter(|it| !is_internal(&it.owner));
-    let mut names: Vec<String> = left_out.map(ToString::to_string).collect();
+    let mut left_out: Vec<_> = plan.left_out.iter().filter(|it| !is_internal(&it.owner)).collect();
     // A schema often has only some of the classes, which must not hide a forgotten field.
-    names.sort_by_key(|name| name.starts_with("the class "));
-    let has_rule = names.iter().any(|name| name.starts_with("the rule "));
+    left_out.sort_by_key(|it| it.is_class);
+    let mut names: Vec<String> = left_out.iter().map(ToString::to_string).collect();
+    let has_rule = left_out.iter().any(|it| it.is_rule);
     let for_rule =
         if has_rule { "; for a rule, ALTER TABLE t SET EXPIRES NEVER or KEEP ALL" } else { "" };
     if names.len() > NAMED_MAX {

@@ -52,6 +52,10 @@ pub struct LeftOut {
     pub owner: String,
     /// True if it was added or renamed while the database was open.
     pub is_kept: bool,
+    /// True for a whole class.
+    pub is_class: bool,
+    /// True for a rule of expiry.
+    pub is_rule: bool,
     text: String,
 }
 
@@ -373,13 +377,25 @@ impl Dictionary {
             // A `drop` of its name may be spent, while one of this name finds it.
             let first = data.name_of(place);
             let text = if first == name { text } else { format!("{text} (stored as {first})") };
-            all.push(LeftOut { owner: thing.0, is_kept: data.is_kept(place), text });
+            all.push(LeftOut {
+                owner: thing.0,
+                is_kept: data.is_kept(place),
+                is_class: place.0 == Scope::Top,
+                is_rule: false,
+                text,
+            });
         }
         for (class, named) in data.classes.iter().zip(&shown.classes) {
             let Some(wanted) = words.namesake(class) else { continue };
             let pairs: Vec<_> = IndexPairs::new((data, class), (words, wanted)).all().collect();
             let mut note = |name: &str, text| {
-                all.push(LeftOut { owner: class.name.clone(), is_kept: class.keeps(name), text });
+                all.push(LeftOut {
+                    owner: class.name.clone(),
+                    is_kept: class.keeps(name),
+                    is_class: false,
+                    is_rule: marks::is_rule_name(name),
+                    text,
+                });
             };
             for (at, index) in class.indexes.iter().enumerate() {
                 if pairs.iter().all(|(_, found)| *found != at) && !data.uses_any(index, gone) {
