@@ -25,6 +25,7 @@ use crate::disk;
 use crate::disk_watch::DiskWatch;
 use crate::error::{ClusterError, MpiError, ParamsError, RejectReason};
 use crate::fresh::Freshness;
+use crate::health::Warning;
 use crate::inspector::Inspector;
 use crate::params::{Checked, ClusterParams};
 use crate::procedure::Procedures;
@@ -374,6 +375,19 @@ pub(super) enum Start<'f, 'b> {
 type State = (Index, u128);
 
 impl<'b> Start<'_, 'b> {
+    /// The warning of a node that has no state, because its restore was interrupted.
+    fn reminder(
+        &self,
+        past: Past,
+        note: &RestoreNote,
+        nodes: usize,
+    ) -> Result<Option<Warning>, DurableError> {
+        match (past, self) {
+            (Past::None | Past::Promised { .. }, Start::Plain) => note.reminder(nodes),
+            _ => Ok(None),
+        }
+    }
+
     /// The backup to load, or the state that the folder must hold from an earlier restore.
     fn backup_after(
         self,
@@ -428,17 +442,9 @@ impl Opening<'_> {
         let inspector =
             durability.zip(files).map(|(it, files)| Arc::new(Inspector::new(it, files)));
         let past = storage.as_ref().map_or(Past::None, Storage::past);
-        let rename_note = durability.map(|it| RenameNote::read(&it.folder));
-        if let Some((note, storage)) = rename_note.as_ref().zip(storage.as_ref()) {
-            let refused = |error| OpenError::Cluster(ClusterError::Schema(error));
-            note.check(&dictionary, storage).map_err(refused)?;
-        }
-        let renames = dictionary.renames();
+        let rename_note = RenameNote::for_start(durability, storage.as_ref(), &dictionary)?;
         let note = RestoreNote::of(durability);
-        let reminder = match (past, &start) {
-            (Past::None | Past::Promised { .. }, Start::Plain) => note.reminder(nodes.len())?,
-            _ => None,
-        };
+        let reminder = start.reminder(past, &note, nodes.len())?;
         birth.only_joins |= reminder.is_some();
         let (backup, repeated) = start.backup_after(past, name, &params)?;
         if let Some((incarnation, _)) = past.resumed() {
@@ -479,9 +485,7 @@ impl Opening<'_> {
         wait_until_ready(checked, &mut runtime)
             .map_err(|error| Failed { backup: runtime.backup(), ..error.into() })?;
         note.clear();
-        if let Some(note) = rename_note {
-            note.replace(&renames);
-        }
+        rename_note.store();
         let route =
             Route::cluster(engine.clone(), shared.clone(), procedures.clone(), checked.params());
         let node = Some(Arc::new(Node::new(shared, runtime, Arc::clone(&sweeper))));
