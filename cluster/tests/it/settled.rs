@@ -101,8 +101,8 @@ fn write_in_bursts(db: &Database, writer: u32, done: &AtomicBool) -> Vec<(Transa
     doubts
 }
 
-#[test]
-fn outcomes_of_commits_left_in_doubt_by_a_leaders_death_are_final_and_true() {
+/// Kills the leader under load. Returns the other two nodes, and the commits that are in doubt.
+fn kill_leader_under_load() -> (Cluster, [u32; 2], Vec<(TransactionId, String)>) {
     let mut cluster = Cluster::start(&[1, 1, 1]);
     let leader = cluster.db(0).cluster_status().unwrap().leader.unwrap().0;
     let [first, second] = [(leader + 1) % 3, (leader + 2) % 3];
@@ -121,7 +121,15 @@ fn outcomes_of_commits_left_in_doubt_by_a_leaders_death_are_final_and_true() {
     for writer in writers {
         doubts.extend(writer.join().unwrap());
     }
-    assert!(!doubts.is_empty(), "a leader's death leaves something in doubt");
+    (cluster, [first, second], doubts)
+}
+
+#[test]
+fn outcomes_of_commits_left_in_doubt_by_a_leaders_death_are_final_and_true() {
+    // On a busy machine the leader may die while no commit is under way.
+    let mut tries = std::iter::repeat_with(kill_leader_under_load).take(20);
+    let (cluster, [first, second], doubts) =
+        tries.find(|it| !it.2.is_empty()).expect("a leader's death leaves something in doubt");
     let mut told = Vec::new();
     for (place, (id, name)) in doubts.iter().enumerate() {
         // At its own node, or at another one.

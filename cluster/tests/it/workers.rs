@@ -397,9 +397,9 @@ fn a_removed_socket_is_made_again() {
 fn a_node_that_detaches_under_load_stores_its_queue_and_ends() {
     let mut cluster = Cluster::start(&[1, 1, 1]);
     let db = cluster.db(0).clone();
-    for number in 0..300 {
-        drop(start_add(&db, &format!("queued {number}"), CommitOptions::default()));
-    }
+    let start = |number| start_add(&db, &format!("queued {number}"), CommitOptions::default());
+    (0..299).for_each(|number| drop(start(number)));
+    let last = start(299);
     thread::scope(|scope| {
         for thread in 0..8 {
             let mut con = db.connect().unwrap();
@@ -407,7 +407,7 @@ fn a_node_that_detaches_under_load_stores_its_queue_and_ends() {
         }
         db.connect().unwrap().detach().unwrap();
     });
+    last.wait().unwrap();
     drop((db, cluster.nodes[0].take()));
-    let last = "queued 299";
-    eventually("the last one is stored", || amount(cluster.db(1), last).is_some());
+    eventually("the last one is stored", || amount(cluster.db(1), "queued 299").is_some());
 }
