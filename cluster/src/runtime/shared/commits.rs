@@ -90,6 +90,9 @@ impl Shared {
             self.push(inbox, Command::Submit(submitted, options, slot));
             self.room.notify_all();
         }
+        if inbox.ends_asked > 0 && inbox.in_flight == 0 {
+            self.room.notify_all();
+        }
     }
 
     /// True if commits may be waiting for room.
@@ -116,6 +119,16 @@ impl Shared {
         inbox.ends_asked += 1;
         self.room.notify_all(); // commits that wait for a place in the queue are refused now
         while !inbox.queue.is_empty() && !self.room.wait_for(inbox, self.limits.wait).timed_out() {}
+    }
+
+    /// Waits for the answers to the commits under way. A node that has left would not get them.
+    pub(super) fn await_commits(&self, inbox: &mut MutexGuard<'_, Inbox>) {
+        let deadline = Instant::now() + self.limits.wait;
+        while inbox.in_flight > 0 && matches!(inbox.stage, Stage::Listening) {
+            if self.room.wait_until(inbox, deadline).timed_out() {
+                return;
+            }
+        }
     }
 
     /// Waits until a thread runs the listener and the queue is not full.

@@ -53,6 +53,9 @@ impl Shared {
             Err(Absent::NotListening) => return Err(ClusterError::NotListening),
         };
         self.drain_queue(&mut inbox);
+        if !orderly {
+            self.await_commits(&mut inbox);
+        }
         if let Stage::Ended(result) = &inbox.stage {
             return result.clone();
         }
