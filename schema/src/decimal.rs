@@ -137,6 +137,12 @@ pub(crate) fn take_key(sign: u8, reader: &mut Reader<'_>) -> Result<String, Malf
     }
 }
 
+/// Bytes that compare as their texts do in [`compare_decimals`].
+#[doc(hidden)]
+pub fn decimal_key(text: &[u8]) -> Vec<u8> {
+    Written::parse(text).map_or_else(|| [&[NO_NUMBER], text].concat(), Written::key)
+}
+
 /// Compares texts as an index of a `decimal` does: by value, and other text after all numbers.
 pub fn compare_decimals(a: &str, b: &str) -> Ordering {
     let (a, b) = match (Written::parse(a.as_bytes()), Written::parse(b.as_bytes())) {

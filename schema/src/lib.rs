@@ -50,6 +50,8 @@ pub use change::{
     renames::Renames,
 };
 pub use ddl::{MAX_DDL_BYTES, SchemaError, SchemaErrors, is_name_char};
+#[doc(hidden)]
+pub use decimal::decimal_key;
 pub use decimal::{MAX_DECIMAL_DIGITS, compare_decimals};
 pub use derived::{IndexForm, MAX_INDEXED_ELEMENTS};
 pub use dictionary::{

@@ -319,8 +319,8 @@ fn is_usable(table: &Table, request: &Request, condition: &Condition) -> bool {
                     && (condition.position < REPORTED_LISTS || !differs_in_loop(column, request))
             }
             Operator::Match => false,
-            // The cursor would order and match a decimal as text.
-            Operator::In | Operator::Like | Operator::Glob if column.is_decimal() => false,
+            // An index has the decimals that begin with the same digits far apart.
+            Operator::Like | Operator::Glob if column.is_decimal() => false,
             Operator::In if condition.is_moved => true,
             Operator::In => has_collation && !(request.has_collate && compares_text(column)),
             Operator::Is => has_collation && has_true_nulls,
@@ -348,8 +348,7 @@ fn differs_in_loop(column: &TableColumn, request: &Request) -> bool {
 
 fn without_index(table: &Table, request: &Request, estimator: &Estimator<'_>) -> Choice {
     let can_group = |(column, _): &(usize, bool)| {
-        let column =
-            table.columns.get(*column).filter(|it| it.twin_of.is_none() && !it.is_decimal());
+        let column = table.columns.get(*column).filter(|it| it.twin_of.is_none());
         column.is_some_and(|column| column.is_ordered() || matches!(column.ty, Type::Enum(_)))
     };
     let is_grouped = request.order.iter().all(can_group)
@@ -524,8 +523,7 @@ impl Choice {
         if self.arguments.iter().any(|(_, is_list)| *is_list) {
             return;
         }
-        let can_hash = |it: &TableColumn| it.twin_of.is_none() && !it.is_decimal();
-        for condition in usable.iter().filter(|c| can_hash(&table.columns[c.column])) {
+        for condition in usable.iter().filter(|c| table.columns[c.column].twin_of.is_none()) {
             let is_equality = condition.operator == Operator::Equal;
             // An implied equality leaves the same rows as the join that it follows from.
             let is_join = |c: &Condition| c.operator == Operator::Equal && !c.is_constant;

@@ -16,7 +16,7 @@ use std::cmp::Ordering;
 use std::rc::Rc;
 
 use foldhash::HashMap;
-use quorate::schema::{Type, fold_case};
+use quorate::schema::{Type, decimal_key, fold_case};
 use quorate::{Handle, Record, Transaction, Value};
 use self_cell::self_cell;
 use smallvec::SmallVec;
@@ -366,7 +366,7 @@ impl<'t> Search<'_, 't> {
             let equal = |argument: Argument<'_>| bounds::equal_in(table, *column, argument);
             let has_keys = match operator {
                 Operator::In => match bounds::listed(equal, argument, usize::MAX)? {
-                    Some(keys) => selection.push_list(keys),
+                    Some(keys) => selection.push_list(&table.columns[*column], keys),
                     None => return self.by_first_parts(access, selection),
                 },
                 Operator::Is | Operator::IsNull if argument.value() == SqlValue::Null => {
@@ -503,6 +503,9 @@ fn sort_key(column: &TableColumn, record: &Record<'_>) -> Value {
     match (&column.ty, read(column, record)) {
         (_, SqlValue::Null) => Value::Null,
         (_, SqlValue::Text(text)) if column.twin_of.is_some() => (&*fold_case(&text)).into(),
+        (_, SqlValue::Text(text)) if column.is_decimal() => {
+            Value::Bytes(decimal_key(text.as_bytes()))
+        }
         (Type::Enum(_) | Type::Char(_) | Type::String, SqlValue::Text(text)) => {
             Value::Text(text.into_owned())
         }
@@ -515,7 +518,7 @@ fn sort_key(column: &TableColumn, record: &Record<'_>) -> Value {
 pub(crate) fn put_column(column: &TableColumn, record: &Record<'_>, bytes: &mut Vec<u8>) {
     match Key::fits(column) {
         true => put_key(Key::read(column, record), bytes),
-        false => put_shown(&read(column, record), bytes),
+        false => put_shown(column, &read(column, record), bytes),
     }
 }
 
@@ -523,12 +526,13 @@ pub(crate) fn put_column(column: &TableColumn, record: &Record<'_>, bytes: &mut 
 fn put_value(table: &Table, column: &TableColumn, value: &Value, bytes: &mut Vec<u8>) {
     match Key::fits(column) {
         true => put_key(Key::of(value), bytes),
-        false => put_shown(&to_sql(&table.dictionary, &column.ty, value), bytes),
+        false => put_shown(column, &to_sql(&table.dictionary, &column.ty, value), bytes),
     }
 }
 
-fn put_shown(value: &SqlValue<'_>, bytes: &mut Vec<u8>) {
+fn put_shown(column: &TableColumn, value: &SqlValue<'_>, bytes: &mut Vec<u8>) {
     let key = match value {
+        SqlValue::Text(text) if column.is_decimal() => Key::Bytes(&decimal_key(text.as_bytes())),
         SqlValue::Null => Key::Null,
         SqlValue::Integer(number) => Key::Whole((*number).into()),
         SqlValue::Real(number) => Key::Real(*number),

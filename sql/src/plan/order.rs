@@ -43,10 +43,7 @@ pub(super) fn given(
         };
         let column = &table.columns[*column];
         // NaN sorts last in an index and first in SQL. The cursor can look for it in one part only.
-        let follows_real = at > 0 && table.columns[free[0].0].is_real();
-        let is_ordered = column.is_ordered()
-            && (at == 0 || !column.is_real())
-            && !(follows_real && column.is_decimal());
+        let is_ordered = column.is_ordered() && (at == 0 || !column.is_real());
         let is_reversed = part.1 != *is_descending;
         is_ordered && *is_backward.get_or_insert(is_reversed) == is_reversed
     };

@@ -6,7 +6,7 @@ use std::ops::Bound;
 use std::rc::Rc;
 
 use foldhash::HashSet;
-use quorate::schema::Type;
+use quorate::schema::{Type, compare_decimals};
 use quorate::{Access, Handle, Isolation, Value};
 use smallvec::SmallVec;
 
@@ -40,7 +40,7 @@ const DUPLICATES_MAX: usize = 8;
 
 /// True if the values of a column can be compared in place, in SQL's order.
 pub(crate) fn can_compare(column: &TableColumn) -> bool {
-    (Key::fits(column) || column.ty == Type::Autoid)
+    (Key::fits(column) || column.ty == Type::Autoid || column.is_decimal())
         && column.is_ordered()
         && column.twin_of.is_none()
 }
@@ -53,13 +53,24 @@ pub(crate) fn compare(
 ) -> Ordering {
     for (column, is_descending) in order {
         let column = &table.columns[*column];
-        match Key::read(column, &a.1).order(Key::read(column, &b.1)) {
+        let order = match (Key::read(column, &a.1), Key::read(column, &b.1)) {
+            (Key::Bytes(a), Key::Bytes(b)) if column.is_decimal() => by_value(a, b),
+            (a, b) => a.order(b),
+        };
+        match order {
             Ordering::Equal => {}
             order if *is_descending => return order.reverse(),
             order => return order,
         }
     }
     Ordering::Equal
+}
+
+/// The order of two decimals. It is not inlined, so that other types pay nothing for it.
+#[inline(never)]
+fn by_value(a: &[u8], b: &[u8]) -> Ordering {
+    let text = |bytes| str::from_utf8(bytes).expect("a stored decimal is ASCII");
+    if a == b { Ordering::Equal } else { compare_decimals(text(a), text(b)) }
 }
 
 /// Rows in the order of a plan. Those that fail the checks come out of turn: the cursor drops them,

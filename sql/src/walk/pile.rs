@@ -2,6 +2,8 @@
 
 use std::cmp::Ordering;
 
+use quorate::schema::decimal_key;
+
 use super::Found;
 use super::filter::Key;
 use super::ordered::compare;
@@ -56,7 +58,10 @@ impl<'t> Pile<'t> {
         let Pile { rows, places, sorted, .. } = self;
         if places.is_empty() {
             let (column, is_descending) = (&table.columns[order[0].0], order[0].1);
-            let ranks = rows.iter().map(|row| rank(Key::read(column, &row.1)));
+            let ranks = rows.iter().map(|row| match Key::read(column, &row.1) {
+                Key::Bytes(text) if column.is_decimal() => rank(Key::Bytes(&decimal_key(text))),
+                key => rank(key),
+            });
             places.extend(ranks.map(|rank| if is_descending { -rank } else { rank }).zip(0..));
         }
         let by_order = |(a, at): &(i128, usize), (b, other): &(i128, usize)| -> Ordering {

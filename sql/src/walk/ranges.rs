@@ -4,6 +4,7 @@ use std::cell::Cell;
 use std::ops::Bound;
 use std::rc::Rc;
 
+use quorate::schema::compare_decimals;
 use quorate::{Transaction, Value};
 
 use super::merge::Merge;
@@ -30,10 +31,14 @@ impl Selection {
         Selection { prefix: Parts::new(), list: None, span: Span::ALL }
     }
 
-    /// Gives the next part any of these values. False if there are none.
-    pub(crate) fn push_list(&mut self, mut keys: Vec<Value>) -> bool {
-        keys.sort_by(Value::key_order);
-        keys.dedup_by(|a, b| a.key_order(b).is_eq());
+    /// Gives the next part, which is on `column`, any of these values. False if there are none.
+    pub(crate) fn push_list(&mut self, column: &TableColumn, mut keys: Vec<Value>) -> bool {
+        let order = |a: &Value, b: &Value| match (a, b) {
+            (Value::Text(a), Value::Text(b)) if column.is_decimal() => compare_decimals(a, b),
+            _ => a.key_order(b),
+        };
+        keys.sort_by(order);
+        keys.dedup_by(|a, b| order(a, b).is_eq());
         if keys.len() <= 1 {
             return keys.pop().map(|key| self.prefix.push(key)).is_some();
         }
@@ -49,7 +54,7 @@ impl Selection {
         if !column.is_real() {
             return null.map(|null| self.prefix.push(null)).is_some();
         }
-        self.push_list(null.into_iter().chain([Value::Float(f32::NAN)]).collect())
+        self.push_list(column, null.into_iter().chain([Value::Float(f32::NAN)]).collect())
     }
 }
 

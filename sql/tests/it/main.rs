@@ -10,6 +10,7 @@ mod expiry;
 mod isolation;
 mod keys;
 mod logic;
+mod lookups;
 mod manual;
 mod names;
 mod planner;

@@ -69,7 +69,9 @@ impl Comparison {
     ) -> Option<bool> {
         Some(match self.operator {
             Operator::IsNull => selection.push_nulls(&table.columns[self.column]),
-            Operator::In => selection.push_list(self.keys(table, values)?),
+            Operator::In => {
+                selection.push_list(&table.columns[self.column], self.keys(table, values)?)
+            }
             Operator::NotNull => true, // each limit leaves out the NULLs
             Operator::Equal => {
                 selection.prefix.push(self.key(table, self.terms[0].of(values))?);
