@@ -28,6 +28,7 @@ mod typed;
 // Ending a transaction, or a part of it.
 mod commit;
 mod pause;
+mod places;
 mod retry;
 mod savepoint;
 
