@@ -16,6 +16,7 @@ mod derived;
 mod early;
 mod explain;
 mod order;
+mod rowids;
 mod statistics;
 
 use std::rc::Rc;
@@ -30,6 +31,7 @@ use cost::{Estimator, POINT};
 pub(crate) use derived::Derived;
 pub(crate) use early::Ordered;
 use order::Given;
+pub(crate) use rowids::{Rowids, column_of_rowid};
 pub(crate) use statistics::{Assumptions, Planning, Statistics, Survey};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -181,6 +183,7 @@ pub(crate) enum Access {
     Index(IndexAccess),
     Ordered(Ordered),
     Derived(Derived),
+    Rowids(Rowids),
     /// Takes the arguments of the function, and perhaps the greatest distance.
     Nearest {
         arguments: usize,
@@ -248,7 +251,8 @@ pub(crate) fn choose(survey: &Survey<'_>, request: &Request) -> Choice {
         return Choice { is_single: true, ..choice };
     }
     let indexed = (0..table.indexes.len()).filter_map(|at| by_index(table, at, &usable, request));
-    let (points, mut others): (Vec<_>, Vec<_>) = indexed.partition(|choice| choice.is_point);
+    let all = indexed.chain(rowids::by_lookup(table, request));
+    let (points, mut others): (Vec<_>, Vec<_>) = all.partition(|choice| choice.is_point);
     let point = points.into_iter().min_by_key(|point| !point.is_single);
     let mut best = point.or_else(|| unrivalled(table, request, &others)).unwrap_or_else(|| {
         let estimator = Estimator::new(survey, &usable);
@@ -293,6 +297,10 @@ fn for_all_rows(
     estimator: &Estimator<'_>,
     mut choices: Vec<Choice>,
 ) -> Choice {
+    if let Some(mut range) = rowids::by_range(table, request) {
+        estimator.weigh_access(&mut range);
+        choices.push(range);
+    }
     let is_sorted = |choice: &Choice| choice.plan.order.len() == request.order.len();
     // An index that only gives the order reads all rows.
     let has_conditions = choices.iter().any(|choice| !choice.arguments.is_empty());
@@ -582,6 +590,7 @@ impl Access {
         match self {
             Access::Scan => 0,
             Access::Derived(access) => access.terms.len(),
+            Access::Rowids(access) => access.terms.len(),
             Access::Nearest { arguments, has_limit } => arguments + usize::from(*has_limit),
             Access::Count | Access::Reference | Access::Written => 1,
             Access::Index(access) => access.equal.len() + access.limits.len(),

@@ -370,6 +370,13 @@ impl Table {
         is_numbered.then_some((index, column))
     }
 
+    /// A unique index on only the column that `rowid` stands for.
+    pub(crate) fn index_of_row_key(&self) -> Option<&TableIndex> {
+        let column = self.row_key?;
+        let has_it = |index: &TableIndex| matches!(index.parts[..], [(only, _)] if only == column);
+        self.indexes.iter().find(|index| index.can_be_constraint() && has_it(index))
+    }
+
     /// True if a new row that has NULL in this column gets a number there.
     pub(crate) fn is_filled_later(&self, at: usize) -> bool {
         self.columns[at].ty == Type::Autoid || self.numbered().is_some_and(|key| key.1 == at)

@@ -320,6 +320,25 @@ unsafe extern "C" fn best_index(
     if is_possible { code } else { ffi::SQLITE_CONSTRAINT }
 }
 
+/// None for a constraint that no plan serves.
+fn operator(code: u8, is_list: bool) -> Option<Operator> {
+    Some(match c_int::from(code) {
+        ffi::SQLITE_INDEX_CONSTRAINT_EQ if is_list => Operator::In,
+        ffi::SQLITE_INDEX_CONSTRAINT_EQ => Operator::Equal,
+        ffi::SQLITE_INDEX_CONSTRAINT_IS => Operator::Is,
+        ffi::SQLITE_INDEX_CONSTRAINT_ISNULL => Operator::IsNull,
+        ffi::SQLITE_INDEX_CONSTRAINT_ISNOTNULL => Operator::NotNull,
+        ffi::SQLITE_INDEX_CONSTRAINT_GT => Operator::Above { is_strict: true },
+        ffi::SQLITE_INDEX_CONSTRAINT_GE => Operator::Above { is_strict: false },
+        ffi::SQLITE_INDEX_CONSTRAINT_LT => Operator::Below { is_strict: true },
+        ffi::SQLITE_INDEX_CONSTRAINT_LE => Operator::Below { is_strict: false },
+        ffi::SQLITE_INDEX_CONSTRAINT_LIKE => Operator::Like,
+        ffi::SQLITE_INDEX_CONSTRAINT_GLOB => Operator::Glob,
+        ffi::SQLITE_INDEX_CONSTRAINT_MATCH => Operator::Match,
+        _ => return None,
+    })
+}
+
 /// # Safety
 ///
 /// `info` is that of a running call of `best_index`.
@@ -331,11 +350,11 @@ unsafe fn request(info: *mut ffi::sqlite3_index_info, binding: &Binding) -> Requ
         (constraints, order, ffi::sqlite3_vtab_distinct(info), (*info).colUsed)
     };
     let (is_grouping, is_distinct) = (sorting == 1, sorting >= 2);
-    // The rowid has the number -1. It stands for a column only if that always has the same value.
+    // The rowid has the number -1.
     let table = &binding.table;
-    let is_rowid = |at: &usize| matches!(table.columns[*at].ty, Type::Signed(_));
-    let rowid = table.row_key.filter(is_rowid).unwrap_or(usize::MAX);
-    let column = |number: c_int| usize::try_from(number).unwrap_or(rowid);
+    let column = |number: c_int, operator: Option<Operator>| {
+        usize::try_from(number).unwrap_or_else(|_| plan::column_of_rowid(table, operator))
+    };
     let (mut conditions, mut count) = (Vec::new(), None);
     for (position, constraint) in constraints.iter().enumerate().filter(|(_, c)| c.usable != 0) {
         // SAFETY: the position is one of the list; -1 only asks. The name ends with NUL.
@@ -343,31 +362,13 @@ unsafe fn request(info: *mut ffi::sqlite3_index_info, binding: &Binding) -> Requ
             let is_list = ffi::sqlite3_vtab_in(info, position as c_int, -1) != 0;
             (is_list, text(ffi::sqlite3_vtab_collation(info, position as c_int)))
         };
-        let operator = match c_int::from(constraint.op) {
-            ffi::SQLITE_INDEX_CONSTRAINT_EQ if is_list => Operator::In,
-            ffi::SQLITE_INDEX_CONSTRAINT_EQ => Operator::Equal,
-            ffi::SQLITE_INDEX_CONSTRAINT_IS => Operator::Is,
-            ffi::SQLITE_INDEX_CONSTRAINT_ISNULL => Operator::IsNull,
-            ffi::SQLITE_INDEX_CONSTRAINT_ISNOTNULL => Operator::NotNull,
-            ffi::SQLITE_INDEX_CONSTRAINT_GT => Operator::Above { is_strict: true },
-            ffi::SQLITE_INDEX_CONSTRAINT_GE => Operator::Above { is_strict: false },
-            ffi::SQLITE_INDEX_CONSTRAINT_LT => Operator::Below { is_strict: true },
-            ffi::SQLITE_INDEX_CONSTRAINT_LE => Operator::Below { is_strict: false },
-            ffi::SQLITE_INDEX_CONSTRAINT_LIKE => Operator::Like,
-            ffi::SQLITE_INDEX_CONSTRAINT_GLOB => Operator::Glob,
-            ffi::SQLITE_INDEX_CONSTRAINT_MATCH
-                if column(constraint.iColumn) == table.columns.len() + 1 =>
-            {
-                count = Some(position);
-                continue;
-            }
-            ffi::SQLITE_INDEX_CONSTRAINT_MATCH => {
-                HAS_MATCH.set(true);
-                Operator::Match
-            }
-            _ => continue,
-        };
-        let column = column(constraint.iColumn);
+        let Some(operator) = operator(constraint.op, is_list) else { continue };
+        let column = column(constraint.iColumn, Some(operator));
+        if operator == Operator::Match && column == table.columns.len() + 1 {
+            count = Some(position);
+            continue;
+        }
+        HAS_MATCH.set(HAS_MATCH.get() || operator == Operator::Match);
         let collation = hidden::usual_name(collation.unwrap_or_default());
         // SAFETY: as above. The value stays null unless it is a literal, and lasts for the call.
         let literal = unsafe {
@@ -386,14 +387,15 @@ unsafe fn request(info: *mut ffi::sqlite3_index_info, binding: &Binding) -> Requ
     let awaited = constraints.iter().filter(|it| it.usable == 0 && it.op == EQUAL);
     // The last bit of `used` stands for all further columns.
     let may_skip = is_distinct && planning.lacks_rowid && !IS_VOLATILE.get() && used >> 63 == 0;
-    let terms: Vec<_> = order.iter().map(|term| (column(term.iColumn), term.desc != 0)).collect();
+    let terms: Vec<_> =
+        order.iter().map(|term| (column(term.iColumn, None), term.desc != 0)).collect();
     Request {
         may_stop_early: planning.may_stop_early(&binding.table, &terms),
         has_join: planning.has_join,
         has_or: planning.has_or,
         distinct_columns: may_skip.then(|| (0..63).filter(|at| used >> at & 1 == 1).collect()),
         conditions,
-        awaited: awaited.map(|it| column(it.iColumn)).collect(),
+        awaited: awaited.map(|it| column(it.iColumn, Some(Operator::Equal))).collect(),
         count,
         may_group,
         order: terms,
@@ -431,8 +433,8 @@ unsafe fn answer(
         info.estimatedRows = choice.rows.round().max(1.0) as i64;
         info.idxFlags = if choice.is_single { ffi::SQLITE_INDEX_SCAN_UNIQUE } else { 0 };
         info.idxNum = choice.plan.keep_in(table) as c_int;
-        // The last bit stands for all further columns.
-        let is_used = |at: usize| info.colUsed >> at.min(63) & 1 == 1;
+        // The last bit stands for all further columns, and the rowid has none.
+        let is_used = |at: usize| info.colUsed >> at.min(63) & 1 == 1 || request.names_rowid(table);
         if table.class().autoid.is_some() && table.row_key.is_some_and(is_used) {
             info.idxNum |= READS_AUTOID;
         }

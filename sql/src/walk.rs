@@ -9,6 +9,7 @@ mod merge;
 pub(crate) mod ordered;
 mod pile;
 pub(crate) mod ranges;
+mod rowids;
 mod site;
 pub(crate) mod spot;
 
@@ -301,6 +302,7 @@ impl<'t> Search<'_, 't> {
             Access::Index(access) => self.by_index(access),
             Access::Ordered(access) => self.by_order(access, None),
             Access::Derived(access) => self.by_derived(access),
+            Access::Rowids(access) => self.by_rowids(access),
             Access::Scan | Access::Written | Access::Nearest { .. } | Access::Count => {
                 self.scan().map(Hits::Many)
             }

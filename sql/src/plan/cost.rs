@@ -68,6 +68,13 @@ impl<'e> Estimator<'e> {
                     };
                 (rows, SEEK + (rows * SCATTERED).min((rows + self.rows) / 2.0))
             }
+            Access::Rowids(access) if !access.terms.is_empty() => {
+                let rows = match access.terms[..] {
+                    [Operator::In] => LIST_ITEMS.min(rows),
+                    _ => rows * BOUNDED.powi(access.terms.len() as i32),
+                };
+                (rows, SEEK + rows)
+            }
             _ => (rows, SCAN + rows),
         };
     }

@@ -68,6 +68,7 @@ impl Plan {
             Access::Index(access) => access.describe(table),
             Access::Ordered(access) => access.describe(table, self.order.len()),
             Access::Derived(access) => access.describe(table),
+            Access::Rowids(access) => access.describe(),
             Access::Nearest { has_limit: false, .. } => "nearest first".to_owned(),
             Access::Nearest { .. } => "nearest first (distance<?)".to_owned(),
         };

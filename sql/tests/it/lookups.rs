@@ -1,6 +1,6 @@
 //! A statement that wants a few rows reads a few records, as it would in SQLite.
 
-use quorate_sql::{Session, SqlValue};
+use quorate_sql::{ErrorKind, Session, SqlValue};
 
 use crate::support::{ask, lines, session};
 
@@ -72,4 +72,129 @@ fn decimals_are_joined_and_grouped_by_hash() {
     let groups = "SELECT amount, count(*) FROM payment GROUP BY amount";
     assert_eq!(ask(s, groups), "NULL 500, 9.5 1000, 10 500");
     assert!(ask(s, &format!("EXPLAIN QUERY PLAN {groups}")).contains("in groups"));
+}
+
+/// A table `t` for each kind of rowid. The row with `n` has the rowid `n`.
+fn tables_by_key() -> impl Iterator<Item = Session> {
+    let keys = [
+        "k INTEGER PRIMARY KEY AUTOINCREMENT",
+        "k TEXT PRIMARY KEY",
+        "k INT",
+        "k UINT4 PRIMARY KEY",
+        "k UINT8 PRIMARY KEY",
+    ];
+    keys.into_iter().map(|key| {
+        filled(&format!(
+            "CREATE TABLE t ({key}, n INT, state TEXT);
+             CREATE INDEX by_state ON t (state);
+             CREATE TABLE other (n INT);
+             @rows INSERT INTO t SELECT i, i, iif(i > 1000, 'new', 'old') FROM n"
+        ))
+    })
+}
+
+#[test]
+fn a_rowid_is_looked_up() {
+    for mut s in tables_by_key() {
+        let s = &mut s;
+        for (value, answer) in [(7.into(), "7"), ("7".into(), "7"), (7.0.into(), "7")] {
+            reads(s, "SELECT n + 0 FROM t WHERE rowid = ?", &[value], answer, 1);
+        }
+        for value in [0.into(), 7.5.into(), (-7).into(), i64::MAX.into(), i64::MIN.into()] {
+            reads(s, "SELECT n + 0 FROM t WHERE rowid = ?", &[value], "", 1);
+        }
+        let list = "SELECT n + 0 FROM t WHERE oid IN (9, '9', 3, NULL, 'x') ORDER BY oid DESC";
+        reads(s, list, &[], "9, 3", 2);
+        let join = "SELECT b.n FROM t a JOIN t b ON b.rowid = a.n + 1 WHERE a.rowid IS 4";
+        reads(s, join, &[], "5", 2);
+        let any = "SELECT count(*) FROM t WHERE rowid = abs(random() % 2000) + 1";
+        reads(s, any, &[], "1", 1);
+        let batch = "rowid IN (SELECT rowid FROM t WHERE state = 'old' LIMIT 10)";
+        reads(s, &format!("DELETE FROM t WHERE {batch}"), &[], "", 20);
+        reads(s, &format!("UPDATE t SET state = 'new' WHERE {batch}"), &[], "", 20);
+        assert_eq!(ask(s, "SELECT count(*), sum(state = 'old') FROM t"), "1990 980");
+    }
+}
+
+#[test]
+fn a_rowid_is_looked_up_among_the_own_writes() {
+    for mut s in tables_by_key() {
+        let s = &mut s;
+        let script = "BEGIN; DELETE FROM t WHERE n = 7; UPDATE t SET n = -8 WHERE n = 8;
+            INSERT INTO other VALUES (1); INSERT INTO t VALUES (2001, 1, 'own'), (2002, 2, 'own')";
+        s.execute_script(script).unwrap();
+        reads(s, "SELECT n + 0 FROM t WHERE rowid IN (7, 8, 9)", &[], "-8, 9", 3);
+        let other = "SELECT t.n FROM other o JOIN t ON t.rowid = o.rowid";
+        reads(s, other, &[], "", 2);
+        let own = "rowid IN (SELECT rowid FROM t WHERE state = 'own' AND n + 0 = 2)";
+        reads(s, &format!("DELETE FROM t WHERE {own} RETURNING n"), &[], "2", 3);
+        assert_eq!(ask(s, "SELECT n FROM t WHERE state = 'own'"), "1");
+    }
+}
+
+#[test]
+fn a_condition_on_the_rowid_gives_new_rows_their_autoids() {
+    let s = &mut tables_by_key().next().unwrap();
+    ask(s, "BEGIN");
+    for (query, n) in [("= 2001", "1"), ("IN (0, 2002)", "2"), ("BETWEEN 2003 AND 2003", "3")] {
+        ask(s, &format!("INSERT INTO t (n) VALUES ({n})"));
+        reads(s, &format!("SELECT n + 0 FROM t WHERE rowid {query}"), &[], n, 2);
+    }
+    let first = "SELECT n + 0 FROM t WHERE state = 'new' ORDER BY rowid LIMIT 1";
+    reads(s, first, &[], "1001", 1);
+    ask(s, "INSERT INTO t (state) VALUES ('own'), ('own'), ('own')");
+    let back = "SELECT rowid + 0 FROM t WHERE state > 'old' ORDER BY state DESC";
+    reads(s, back, &[], "2006, 2005, 2004", 3);
+}
+
+#[test]
+fn the_rowid_of_a_great_unsigned_key_is_negative() {
+    let s = &mut tables_by_key().last().unwrap();
+    ask(s, "INSERT INTO t VALUES ('18446744073709551615', 0, '')");
+    reads(s, "SELECT k FROM t WHERE rowid = -1", &[], "18446744073709551615", 1);
+    assert_eq!(ask(s, "SELECT n FROM t WHERE rowid < 2 ORDER BY rowid"), "0, 1");
+}
+
+#[test]
+fn a_page_by_rowid_stops_early() {
+    for mut s in tables_by_key().take(4) {
+        let s = &mut s;
+        let page = "SELECT n + 0 FROM t WHERE rowid > ? ORDER BY rowid LIMIT 2";
+        reads(s, page, &[500.into()], "501, 502", 2);
+        reads(s, "SELECT n + 0 FROM t ORDER BY rowid DESC LIMIT 2", &[], "2000, 1999", 2);
+        reads(s, "SELECT sum(n) FROM t WHERE rowid BETWEEN 2.5 AND '4'", &[], "7", 3);
+        reads(s, "SELECT max(rowid) + 0 FROM t", &[], "2000", 1);
+        let script = "BEGIN; DELETE FROM t WHERE n IN (2, 1999); INSERT INTO other VALUES (1);
+            INSERT INTO t VALUES (2001, 2001, ''), (2002, 2002, ''), (2003, 2003, '')";
+        s.execute_script(script).unwrap();
+        let limits = ["< 4", "<= -3", "> -4", ">= 1998", "< 'x'", "> NULL", "BETWEEN -3 AND 1"];
+        for (limit, way) in limits.into_iter().flat_map(|it| [(it, "ASC"), (it, "DESC")]) {
+            let sql = format!("SELECT n + 0 FROM t WHERE @ {limit} ORDER BY @ {way} LIMIT 6");
+            let scanned = ask(s, &sql.replace('@', "+rowid"));
+            reads(s, &sql.replace('@', "rowid"), &[], &scanned, 6);
+        }
+    }
+}
+
+#[test]
+fn a_lookup_by_place_is_certified() {
+    for (condition, write, conflicts) in [
+        ("= 5", "UPDATE t SET n = 0 WHERE k = '5'", true),
+        ("= 5", "DELETE FROM t WHERE k = '5'", true),
+        ("= 5", "DELETE FROM t", true),
+        ("= 5", "DELETE FROM t WHERE k = '6'", false),
+        ("= 5", "INSERT INTO t (k) VALUES ('x')", false),
+        ("= 2001", "INSERT INTO t (k) VALUES ('x')", true),
+        ("= 2001", "UPDATE t SET n = 0 WHERE k = '5'", false),
+        ("> 1999", "INSERT INTO t (k) VALUES ('x')", true),
+        ("> 1999", "UPDATE t SET n = 0 WHERE k = '2000'", true),
+        ("> 1999", "UPDATE t SET n = 0 WHERE k = '1999'", false),
+    ] {
+        let mut first = tables_by_key().nth(1).unwrap();
+        let read = format!("BEGIN SERIALIZABLE; SELECT sum(n) FROM t WHERE rowid {condition}");
+        first.execute_script(&format!("{read}; INSERT INTO other VALUES (1)")).unwrap();
+        ask(&mut Session::new(first.database()).unwrap(), write);
+        let error = first.execute("COMMIT", ()).err().map(|error| error.kind());
+        assert_eq!(error, conflicts.then_some(ErrorKind::Conflict), "{read}; {write}");
+    }
 }
