@@ -43,7 +43,7 @@ pub(crate) enum Operator {
     Is,
     /// Its argument is NULL.
     IsNull,
-    /// Its argument is NULL. It only moves the start of a range that gives the order.
+    /// Its argument is NULL. It moves the start of a range behind the NULLs.
     NotNull,
     Above {
         is_strict: bool,
@@ -260,6 +260,7 @@ pub(crate) fn choose(survey: &Survey<'_>, request: &Request) -> Choice {
             return longest_first;
         }
         others.iter_mut().for_each(|choice| estimator.weigh_access(choice));
+        others.retain(|it| !it.only_skips_nulls(request) || estimator.beats_scan(it));
         let early = request.may_stop_early.then(|| early::choose(table, request, &usable, &others));
         let mut best =
             early.flatten().unwrap_or_else(|| for_all_rows(table, request, &estimator, others));
@@ -280,10 +281,13 @@ fn unrivalled(table: &Table, request: &Request, choices: &[Choice]) -> Option<Ch
     }
     let serving = choices.iter().filter_map(|choice| {
         let Access::Index(access) = &choice.plan.access else { return None };
-        let is_served =
-            |c: &Condition| c.operator == Operator::NotNull || c.is_constant && choice.uses(c);
-        (choice.plan.order == request.order && request.conditions.iter().all(is_served))
-            .then_some((choice, access.index))
+        let is_served = |c: &Condition| match choice.uses(c) {
+            true => c.is_constant,
+            false => c.operator == Operator::NotNull && !choices.iter().any(|it| it.uses(c)),
+        };
+        let serves_all =
+            choice.plan.order == request.order && request.conditions.iter().all(is_served);
+        (serves_all && !choice.only_skips_nulls(request)).then_some((choice, access.index))
     });
     let mut best = serving.min_by_key(|(_, index)| table.primary != Some(*index))?.0.clone();
     best.skip_duplicates(table, request);
@@ -333,7 +337,7 @@ fn is_usable(table: &Table, request: &Request, condition: &Condition) -> bool {
             Operator::In => has_collation && !(request.has_collate && compares_text(column)),
             Operator::Is => has_collation && has_true_nulls,
             Operator::IsNull => column.ty != Type::Autoid,
-            Operator::NotNull => request.may_stop_early && column.is_nullable,
+            Operator::NotNull => column.is_nullable,
             Operator::Above { .. } | Operator::Below { .. } => has_collation && column.is_ordered(),
             Operator::Like | Operator::Glob => column.is_text(),
         }
@@ -419,7 +423,6 @@ fn by_index(table: &Table, at: usize, usable: &[&Condition], request: &Request) 
     let has_start =
         used[equal.len()..].iter().any(|c| !matches!(c.operator, Operator::Below { .. }));
     if let Some((column, _)) = index.key.get(equal.len())
-        && given.is_some()
         && !has_start
     {
         used.extend(find(*column, &|op| op == Operator::NotNull));
@@ -481,6 +484,14 @@ impl Choice {
 
     fn uses(&self, condition: &Condition) -> bool {
         self.arguments.iter().any(|(at, _)| *at == condition.position)
+    }
+
+    /// True if its index serves only `IS NOT NULL`, and no order. Mostly nearly all rows pass that.
+    fn only_skips_nulls(&self, request: &Request) -> bool {
+        let Access::Index(access) = &self.plan.access else { return false };
+        let gives_order =
+            !self.plan.order.is_empty() || request.may_stop_early && self.given.is_some();
+        access.equal.is_empty() && access.limits == [Operator::NotNull] && !gives_order
     }
 
     /// True if the plan would give wrong rows, should one of its equalities be a field of a row

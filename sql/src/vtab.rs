@@ -154,7 +154,7 @@ impl Binding {
     ) -> Condition {
         let (dictionary, field) = (&self.table.dictionary, self.table.columns.get(column));
         let is_constant = value.is_some()
-            || matches!(operator, Operator::In | Operator::IsNull)
+            || matches!(operator, Operator::In | Operator::IsNull | Operator::NotNull)
             || field.is_some_and(|field| self.context.planning.borrow().has_parameter_for(field));
         let (is_exact, literal) = match (field.filter(|field| Key::fits(field)), value) {
             (Some(_), _) if operator == Operator::IsNull => (false, Some(Check::Null)),

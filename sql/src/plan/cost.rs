@@ -108,6 +108,11 @@ impl<'e> Estimator<'e> {
         choice.cost += choice.rows * GIVEN;
     }
 
+    /// True if a weighed search reads so few rows that their scattered places do not matter.
+    pub(super) fn beats_scan(&self, choice: &Choice) -> bool {
+        choice.rows * SCATTERED < self.rows
+    }
+
     /// True if many rows share their values in these columns.
     pub(super) fn has_large_groups(&self, columns: impl Iterator<Item = usize>) -> bool {
         self.distinct(columns) <= (self.rows / 8.0).max(super::statistics::FEW_ROWS as f64)

@@ -198,3 +198,35 @@ fn a_lookup_by_place_is_certified() {
         assert_eq!(error, conflicts.then_some(ErrorKind::Conflict), "{read}; {write}");
     }
 }
+
+#[test]
+fn the_few_rows_that_have_a_value_are_found_by_its_index() {
+    let s = &mut filled(
+        "CREATE TABLE t (id INTEGER PRIMARY KEY, deleted DATE, tenant INT, score REAL, n INT);
+         CREATE INDEX by_deleted ON t (deleted);
+         CREATE INDEX by_score ON t (tenant, score DESC);
+         CREATE INDEX by_n ON t (n);
+         @rows INSERT INTO t SELECT i, iif(i % 500, NULL, date(2460000 - i)), i % 2,
+            iif(i % 400, NULL, i), -i FROM n",
+    );
+    for (query, answer, most) in [
+        ("count(*) FROM t WHERE deleted IS NOT NULL", "4", 4),
+        ("sum(id) FROM t WHERE deleted IS NOT NULL", "5000", 4),
+        ("id FROM t WHERE deleted NOTNULL ORDER BY id", "500, 1000, 1500, 2000", 4),
+        ("id FROM t WHERE deleted IS NOT NULL ORDER BY id LIMIT 2", "500, 1000", 4),
+        ("id + 0 FROM t WHERE deleted IS NOT NULL ORDER BY id LIMIT 2", "500, 1000", 4),
+        ("id FROM t WHERE deleted IS NOT NULL ORDER BY deleted", "2000, 1500, 1000, 500", 4),
+        ("count(*) FROM t WHERE deleted IS NOT NULL AND tenant = 0", "4", 4),
+        ("count(*) FROM t WHERE score IS NOT NULL AND tenant = 0", "5", 5),
+        ("sum(id) FROM t WHERE score IS NOT NULL AND tenant = 0", "6000", 5),
+        ("tenant, count(*) FROM t WHERE deleted IS NOT NULL GROUP BY tenant", "0 4", 4),
+        ("count(*) FROM t a JOIN t b ON b.id = a.id - 1 WHERE a.deleted IS NOT NULL", "4", 8),
+        ("count(*) FROM t a LEFT JOIN t b ON b.id = 1 AND a.deleted IS NOT NULL", "2000", 4000),
+        // Most rows have a value here, so the table keeps its order.
+        ("id FROM t WHERE n IS NOT NULL LIMIT 2", "1, 2", 2),
+        ("id + 0 FROM t WHERE n IS NOT NULL ORDER BY id LIMIT 2", "1, 2", 2),
+    ] {
+        reads(s, &format!("SELECT {query}"), &[], answer, most);
+    }
+    reads(s, "DELETE FROM t WHERE deleted IS NOT NULL", &[], "", 4);
+}
