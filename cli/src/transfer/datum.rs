@@ -16,6 +16,8 @@ pub(crate) enum Datum {
     Boolean(bool),
     /// A number in JSON's spelling, or `NaN`, `Infinity` or `-Infinity`. As text it loses no digit.
     Number(String),
+    /// An exact decimal. JSON has it as a string, because most readers round a number to a double.
+    Decimal(String),
     Text(String),
     /// A cell of a CSV file, which may spell a value of any type.
     Cell {
@@ -44,7 +46,8 @@ impl Datum {
     pub(crate) fn text(&self) -> Cow<'_, str> {
         match self {
             Datum::Missing | Datum::Null => "".into(),
-            Datum::Number(text) | Datum::Text(text) | Datum::Cell { text, .. } => text.into(),
+            Datum::Number(text) | Datum::Decimal(text) => text.into(),
+            Datum::Text(text) | Datum::Cell { text, .. } => text.into(),
             Datum::Boolean(_) | Datum::List(_) | Datum::Object(_) => self.json().into(),
         }
     }
@@ -56,9 +59,10 @@ impl Datum {
             Datum::Boolean(value) => value.to_string(),
             Datum::Number(text) if text.ends_with(|c: char| c.is_ascii_digit()) => text.clone(),
             // JSON has no number for NaN and the infinities.
-            Datum::Number(text) | Datum::Text(text) | Datum::Cell { text, .. } => {
-                output::to_json(text)
-            }
+            Datum::Number(text)
+            | Datum::Decimal(text)
+            | Datum::Text(text)
+            | Datum::Cell { text, .. } => output::to_json(text),
             Datum::List(items) => {
                 format!("[{}]", items.iter().map(Datum::json).collect::<Vec<_>>().join(","))
             }

@@ -139,9 +139,7 @@ fn write(
     let bar = progress("writing", records, options.quiet || is_piped);
     for (_, record) in sorted.into_iter().chain(scan) {
         interrupt::check().map_err(Failure::new)?;
-        let row = fields
-            .clone()
-            .map(|(id, field)| values::datum(transaction, &field.ty, record.view().value(id)));
+        let row = fields.clone().map(|(id, _)| values::field_datum(transaction, &record, id));
         writer.row(out, &row.collect::<Vec<_>>())?;
         bar.inc(1);
     }

@@ -20,6 +20,8 @@ pub(super) struct File<'o> {
     kind: Kind,
     /// The header, or the keys of all objects in the order of their first use.
     pub(super) header: Vec<String>,
+    /// It has tabs, and exactly the header that an export of its table has.
+    pub(super) is_like_tsv_export: bool,
 }
 
 enum Kind {
@@ -38,7 +40,14 @@ impl<'o> File<'o> {
         if !is_json(&input, options)? {
             let layout = csv::Layout::find(&input, options, fields, notes)?;
             let header = layout.header.clone();
-            return Ok(File { input, options, kind: Kind::Csv(layout), header });
+            let is_like_tsv_export = layout.separator == '\t' && header == fields;
+            return Ok(File {
+                input,
+                options,
+                kind: Kind::Csv(layout),
+                header,
+                is_like_tsv_export,
+            });
         }
         // No error, because the export of an empty table as JSON lines is empty too.
         if input.size_bytes == 0 {
@@ -65,7 +74,13 @@ impl<'o> File<'o> {
                 return Err(format!("line {line}: the objects have more than {CELLS_MAX} keys"));
             }
         }
-        Ok(File { input, options, kind: Kind::Json { member, columns }, header })
+        Ok(File {
+            input,
+            options,
+            kind: Kind::Json { member, columns },
+            header,
+            is_like_tsv_export: false,
+        })
     }
 
     /// Whether the programs that write such files use the decimal point.

@@ -341,7 +341,11 @@ pub(super) fn conclude(
         let stop = |(line, why), ask| format!("{}: {why}. {ask}{or_text}", file.place(line, at));
         let (mut sign, mut order, mut assumed, mut borrowed) = (0, 0, None, None);
         if kind == Kind::Number {
-            let implied = (file.implies_point() && !column.has_open_comma).then_some(0);
+            // An export writes a point only for a field that holds fractions.
+            let is_exported =
+                file.is_like_tsv_export && matches!(column.known, Some(Type::Float | Type::Double));
+            let has_point = file.implies_point() || is_exported;
+            let implied = (has_point && !column.has_open_comma).then_some(0);
             let is_open = common_sign.is_none() && column.decimal.only == [None, None];
             assumed = column.decimal.open.as_ref().filter(|_| is_open);
             let ask = "Pass --decimal point (1,234.5) or --decimal comma (1.234,5)";

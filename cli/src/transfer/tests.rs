@@ -374,6 +374,47 @@ fn a_file_for_spreadsheets_has_no_formulas_and_can_be_read_back() {
 }
 
 #[test]
+fn a_negative_decimal_stays_a_number_for_spreadsheets_and_a_string_in_json() {
+    let database = database(
+        "class K { decimal k; string s; unique tree<k> by_k; }; class R { ref<K> of; uuid id; };",
+    );
+    let id = "0a1b2c3d-0000-4000-8000-00000000000a";
+    imported(&database, "k,s\n-2.50,-2.50\n", "K").expect("it is clear");
+    imported(&database, format!("of,id\n-2.5,{id}\n"), "R").expect("it is clear");
+    let folder = tempfile::tempdir().expect("a folder");
+    let guarded = |table: &str| {
+        let file = folder.path().join(table);
+        let words = [table, file.to_str().expect("it is text"), "--guard"];
+        export(&database, &options(&words)).expect("it works");
+        fs::read_to_string(file).expect("it is there")
+    };
+    assert_eq!(guarded("K"), "k,s\n-2.50,'-2.50\n");
+    assert_eq!(guarded("R"), format!("of,id\n-2.50,{id}\n"));
+    assert_eq!(exported(&database, "K", "a.jsonl"), "{\"k\":\"-2.50\",\"s\":\"-2.50\"}\n");
+}
+
+#[test]
+fn an_export_with_three_decimal_places_is_read_back() {
+    let classes = "class B { decimal total; double rate; int4 n; };";
+    let (original, rows) = (database(classes), "total,rate,n\n1.250,1.125,1\n-2.500,2.375,2\n");
+    imported(&original, rows, "B").expect("it has commas");
+    for name in ["a.csv", "a.tsv", "a.json"] {
+        let copy = database(classes);
+        let told = imported(&copy, exported(&original, "B", name), "B").expect(name);
+        assert!(told.contains("was read with a decimal point"), "{told}");
+        assert_eq!(exported(&copy, "B", "a.csv"), rows);
+    }
+    // No export looks like these, and a spreadsheet may mean thousands.
+    for file in ["Total\tn\n1.250\t1", "total\trate\tn\n1\t1\t1.000", "total;rate;n\n1.250;1;1"] {
+        let error = imported(&database(classes), file, "B").expect_err(file);
+        assert!(error.contains("is ambiguous"), "{error}");
+    }
+    let copy = database(classes);
+    imported(&copy, "total\trate\tn\n1.250\t0,5\t1", "B").expect("the rate decides");
+    assert_eq!(exported(&copy, "B", "a.csv"), "total,rate,n\n1250,0.5,1\n");
+}
+
+#[test]
 fn rows_added_to_others_get_new_autoids_unless_the_option_keeps_them() {
     let database = database("class A { autoid id; string s; unique tree<id> by_id; };");
     imported(&database, "s\na\nb\nc\n", "A").expect("it is clear");

@@ -4,8 +4,10 @@
 //! nothing in another database.
 
 use quorate::message::Message;
-use quorate::schema::{ClassDef, ClassId, FieldDef, IndexDef, IndexPart, TextType, Type, calendar};
-use quorate::{Dictionary, Handle, Reference, Transaction, Value};
+use quorate::schema::{
+    ClassDef, ClassId, FieldDef, FieldId, IndexDef, IndexPart, TextType, Type, calendar,
+};
+use quorate::{Dictionary, Handle, Record, Reference, Transaction, Value};
 use quorate_sql::SqlValue;
 
 use super::dates::{self, Order, Reading};
@@ -368,8 +370,21 @@ fn referred(
     }
 }
 
+/// A field of a record as files have it.
+pub(super) fn field_datum(
+    transaction: &Transaction<'_>,
+    record: &Record<'_>,
+    field: FieldId,
+) -> Datum {
+    let class = record.class();
+    match (record.view().value(field), transaction.dictionary().text_type(class.id, field)) {
+        (Value::Text(text), Some(TextType::Decimal)) => Datum::Decimal(text),
+        (value, _) => datum(transaction, &class.fields[field.0 as usize].ty, value),
+    }
+}
+
 /// A value as files have it.
-pub(super) fn datum(transaction: &Transaction<'_>, ty: &Type, value: Value) -> Datum {
+fn datum(transaction: &Transaction<'_>, ty: &Type, value: Value) -> Datum {
     let dictionary = transaction.dictionary();
     match (value, ty) {
         (Value::Boolean(value), _) => Datum::Boolean(value),
@@ -412,7 +427,10 @@ fn key(transaction: &Transaction<'_>, class: ClassId, reference: Reference) -> D
         return datum(transaction, &Type::Autoid, autoid.unwrap_or(Value::Unsigned(reference.id)));
     };
     let part = |part: &IndexPart| {
-        let inner = |value, field: &quorate::schema::FieldId| match value {
+        if let [field] = part.path[..] {
+            return field_datum(transaction, &record, field);
+        }
+        let inner = |value, field: &FieldId| match value {
             Value::Struct(mut values) => values.swap_remove(field.0 as usize),
             other => other,
         };
