@@ -5,6 +5,7 @@
 //! | --- | --- |
 //! | `boolean`, numbers, `autoid` | the same, as wide |
 //! | `char`, `string` / `binary`, `blob` | `LargeUtf8` / `LargeBinary` |
+//! | `decimal`, `uuid` | `Decimal128` if its values fit, `LargeUtf8` |
 //! | `date`, `time`, `datetime` | `Date32`, `Time64(ns)`, `Timestamp(ns, UTC)` |
 //! | enum | a dictionary of the members' names |
 //! | struct, vector, array | `Struct`, `LargeList`, `FixedSizeList` |
@@ -13,6 +14,7 @@
 //! [Apache Arrow]: https://arrow.apache.org/docs/format/CDataInterface/PyCapsuleInterface.html
 
 mod batches;
+mod decimals;
 mod results;
 
 use std::sync::Arc;
@@ -33,7 +35,7 @@ use quorate::Value;
 use quorate::schema::{Dictionary, FieldDef, Reference, Type};
 
 pub(crate) use self::batches::Batches;
-pub(crate) use self::results::{number_column, plain_column, result_columns};
+pub(crate) use self::results::{marked_column, number_column, plain_column, result_columns};
 
 /// How many records a batch has at most.
 const BATCH_RECORDS: usize = 1 << 16;

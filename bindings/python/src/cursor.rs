@@ -496,7 +496,7 @@ impl Rows {
         }
         *ahead = Ahead::default(); // not before: the walk may be refused
         drop(ahead);
-        Ok(batches.finish())
+        batches.finish(py)
     }
 }
 

@@ -10,6 +10,7 @@
 //!
 //! [Apache Arrow]: https://arrow.apache.org/docs/format/CDataInterface/PyCapsuleInterface.html
 
+mod marked;
 mod pandas;
 
 use std::collections::HashSet;
@@ -244,6 +245,9 @@ fn read_valid(
     column: &dyn Array,
     rows: &[usize],
 ) -> Result<Vec<Value>, String> {
+    if let Some(values) = marked::read(schema, ty, column, rows) {
+        return Ok(values);
+    }
     let each = |value: &dyn Fn(usize) -> Result<Value, String>| each(rows, value);
     let bytes = |bytes: &[u8]| Ok(Value::Bytes(bytes.to_vec()));
     let text = |text: &str| text_of(schema, ty, text);

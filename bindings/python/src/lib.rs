@@ -86,7 +86,7 @@ mod _native {
     #[pymodule_export]
     use super::arbiters::set_arbiter;
     #[pymodule_export]
-    use super::arrow::{Columns, number_column, plain_column, result_columns};
+    use super::arrow::{Columns, marked_column, number_column, plain_column, result_columns};
     #[pymodule_export]
     use super::awaited::{start_call, start_commit, start_confirmation};
     #[pymodule_export]

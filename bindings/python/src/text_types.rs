@@ -8,7 +8,8 @@ use quorate::{Dictionary as Schema, Value};
 
 use crate::errors::error;
 
-fn class(py: Python<'_>, text_type: TextType) -> PyResult<&Bound<'_, PyType>> {
+/// `UUID` or `Decimal`.
+pub(crate) fn class(py: Python<'_>, text_type: TextType) -> PyResult<&Bound<'_, PyType>> {
     static UUID: PyOnceLock<Py<PyType>> = PyOnceLock::new();
     static DECIMAL: PyOnceLock<Py<PyType>> = PyOnceLock::new();
     match text_type {
@@ -40,7 +41,7 @@ pub(crate) fn value(
 }
 
 /// Finds the field that owns `ty` by its address.
-fn of_field(schema: &Schema, ty: &Type) -> Option<TextType> {
+pub(crate) fn of_field(schema: &Schema, ty: &Type) -> Option<TextType> {
     let address = std::ptr::from_ref(ty).cast();
     let class = schema.classes().iter().find(|it| it.fields.as_ptr_range().contains(&address))?;
     let at = class.fields.iter().position(|field| std::ptr::eq(&field.ty, ty))?;

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import pickle
 from datetime import UTC, date, datetime, time
+from decimal import Decimal
 from typing import Any
+from uuid import UUID
 
 import numpy
 import pandas
@@ -17,6 +19,7 @@ from quorate import _foreign, _results
 
 polars = pytest.importorskip("polars")
 
+KEY = UUID(int=0xAB << 64 | 10)
 MOMENT = datetime(1969, 1, 2, 3, 4, 5, 6, UTC)
 SAMPLES = {
     "int1": -128, "int2": -300, "int4": -70_000, "int8": -(2**63), "uint1": 255, "uint8": 2**64 - 1,
@@ -109,6 +112,71 @@ def test_a_result_is_a_stream(db: quorate.Database) -> None:
         with pytest.raises(quorate.FieldError, match="column1.*CAST"):
             pyarrow.table(result)
         assert len(pandas.DataFrame(result)) == len(polars.DataFrame(result)) == 2
+
+
+def bills(db: quorate.Database, *totals: str | None) -> list[Decimal | None]:
+    db.sql("CREATE TABLE bill (total DECIMAL_TEXT, id UUID_TEXT)")
+    rows = [(total, total and str(KEY)) for total in totals]
+    db.run(lambda tx: tx.bill.insert_many(["total", "id"], rows))
+    return [None if total is None else Decimal(total) for total in totals]
+
+
+@pytest.mark.parametrize("copies", [1, 20_000])  # held rows, and several batches of a table
+def test_decimals_are_exact_in_frames_and_uuids_are_text(db: quorate.Database, copies: int) -> None:
+    totals = bills(db, *[None, "1.25", "-0.5", "9" * 31] * copies, "1e-7")
+    ids = [None if total is None else str(KEY) for total in totals]
+    schema = pyarrow.schema({"total": pyarrow.decimal128(38, 7), "id": pyarrow.large_string()})
+    with db.transaction(write=False) as tx:
+        tables = [pyarrow.table(tx.bill), pyarrow.table(db.sql("SELECT * FROM bill"))]
+        frames = [polars.DataFrame(tx.bill), db.sql("SELECT * FROM bill").to_polars()]
+    for table in tables:
+        assert table.schema == schema and table.to_pydict() == {"total": totals, "id": ids}
+    for frame in frames:
+        assert frame.dtypes == [polars.Decimal(38, 7), polars.String]
+        assert frame.to_dict(as_series=False) == {"total": totals, "id": ids}
+    assert db.sql("SELECT * FROM bill").to_pandas().total.tolist() == totals
+    doubled = pyarrow.table(db.sql("SELECT total * 2 FROM bill WHERE total < 0 LIMIT 1"))
+    assert doubled.schema.types == [pyarrow.decimal128(38, 1)] and doubled[0].to_pylist() == [-1]
+    empty = pyarrow.table(db.sql("SELECT * FROM bill WHERE 0"))
+    assert empty.schema.types == [pyarrow.decimal128(38, 0), pyarrow.large_string()]
+
+
+def test_decimals_that_a_frame_cannot_hold_are_text_with_a_warning(db: quorate.Database) -> None:
+    texts = ["-" + "9" * 38, "0." + "0" * 37 + "1", "1" + "0" * 38]
+    totals = bills(db, *texts)
+    wide = db.sql("SELECT total FROM bill LIMIT 2")
+    assert pyarrow.table(wide).schema.types == [pyarrow.decimal256(76, 38)]
+    assert pyarrow.table(wide)[0].to_pylist() == totals[:2]
+    with pytest.warns(RuntimeWarning, match='"total" is text.* 77 digits'):
+        assert pyarrow.table(db.sql("SELECT total FROM bill"))[0].to_pylist() == texts
+    with pytest.warns(RuntimeWarning, match='"total" is text.* 76 digits'):
+        assert wide.to_polars()["total"].to_list() == texts[:2]
+    with db.transaction(write=False) as tx, pytest.warns(RuntimeWarning, match="77 digits"):
+        assert polars.DataFrame(tx.bill)["total"].to_list() == texts
+
+
+def test_frames_fill_decimal_and_uuid_fields(db: quorate.Database) -> None:
+    bills(db)
+    for kind, total, stored in [
+        (pyarrow.decimal32(5, 2), Decimal("-9.50"), "-9.50"),
+        (pyarrow.decimal64(12, 3), Decimal("0.001"), "0.001"),
+        (pyarrow.decimal128(38, -2), Decimal("1200"), "1200"),
+        (pyarrow.decimal256(76, 1), Decimal("9" * 75), "9" * 75 + ".0"),
+        (pyarrow.int64(), -7, "-7"),
+    ]:
+        columns = {
+            "total": pyarrow.array([total, None], kind),
+            "id": pyarrow.array([KEY.bytes, None], pyarrow.uuid()),
+        }
+        with db.transaction() as tx:
+            tx.bill.insert_many(pyarrow.table(columns))
+            assert [(str(it.total), it.id) for it in tx.bill] == [(stored, KEY), ("None", None)]
+            tx.rollback()
+    with db.transaction() as tx:
+        tx.bill.insert_many(polars.DataFrame({"total": [Decimal("1.50")], "id": [str(KEY)]}))
+        assert [(str(it.total), it.id) for it in tx.bill] == [("1.50", KEY)]
+        with pytest.raises(quorate.FieldError, match="total"):
+            tx.bill.insert_many(pyarrow.table({"total": [0.1]}))
 
 
 def test_frames_need_no_pyarrow() -> None:

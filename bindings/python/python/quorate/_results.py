@@ -127,6 +127,10 @@ class Result(Sequence[Any]):
 
     def _for_polars(self, polars: Any, at: int) -> Any:
         knows_streams = hasattr(polars.DataFrame, "__arrow_c_stream__")
+        # From objects, Polars makes null of a decimal that does not fit its column.
+        marked = (self._rows, at, self.columns[at], self.types[at])
+        if knows_streams and (column := _native.marked_column(*marked)):
+            return polars.DataFrame(column).to_series()
         if knows_streams and len(self) >= _ROWS_FOR_ARROW:
             if column := _native.plain_column(self._rows, at):
                 return polars.DataFrame(column).to_series()

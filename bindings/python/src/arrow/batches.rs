@@ -5,13 +5,15 @@
 
 use std::sync::Arc;
 
-use arrow_array::{RecordBatch, RecordBatchOptions};
+use arrow_array::{ArrayRef, RecordBatch, RecordBatchOptions};
 use arrow_buffer::MutableBuffer;
-use arrow_schema::{Schema, SchemaRef};
+use arrow_schema::{Field, Schema};
 use pyo3::prelude::*;
-use quorate::schema::{ClassDef, Dictionary, FieldDef, FieldId, Offsets, RecordRef, Type};
+use quorate::schema::{
+    ClassDef, Dictionary, FieldDef, FieldId, Offsets, RecordRef, TextType, Type,
+};
 
-use super::{BATCH_RECORDS, Column, Columns, FITS, fields};
+use super::{BATCH_RECORDS, Column, Columns, FITS, decimals, fields};
 use crate::errors::error;
 
 /// So many bytes of headers stay in the processor's nearest cache.
@@ -19,7 +21,9 @@ const GATHERED_BYTES: usize = 8 << 10;
 
 /// Records of one class on their way into columns.
 pub(crate) struct Batches {
-    schema: SchemaRef,
+    fields: Vec<Field>,
+    /// The positions of the decimals. They are text until all their values are known.
+    decimals: Vec<usize>,
     /// The numbers, which are read from `headers`.
     fixed: Vec<Source>,
     others: Vec<Source>,
@@ -27,7 +31,10 @@ pub(crate) struct Batches {
     header_bytes: usize,
     /// How many records the open batch has.
     records: usize,
-    full: Vec<RecordBatch>,
+    /// The number of records in each closed batch.
+    counts: Vec<usize>,
+    /// For each column, its array of each closed batch.
+    pieces: Vec<Vec<ArrayRef>>,
 }
 
 /// A column, and where its values are.
@@ -48,8 +55,11 @@ impl Batches {
     ) -> PyResult<Batches> {
         let chosen = chosen(py, dictionary, class, names)?;
         let declared: Vec<FieldDef> = chosen.iter().map(|(_, field)| (*field).clone()).collect();
-        let (mut fixed, mut others) = (Vec::new(), Vec::new());
+        let (mut fixed, mut others, mut decimals) = (Vec::new(), Vec::new(), Vec::new());
         for (position, (field, FieldDef { ty, .. })) in chosen.into_iter().enumerate() {
+            if dictionary.text_type(class.id, field) == Some(TextType::Decimal) {
+                decimals.push(position);
+            }
             let column = Column::new(dictionary, ty);
             // An autoid has another order of bytes, and may not be given out yet.
             let is_fixed = matches!(column, Column::Fixed { .. }) && *ty != Type::Autoid;
@@ -58,13 +68,15 @@ impl Batches {
             sources.push(Source { column, position, field, offsets });
         }
         Ok(Batches {
-            schema: Arc::new(Schema::new(fields(dictionary, &declared))),
+            fields: fields(dictionary, &declared).iter().map(|it| Field::clone(it)).collect(),
+            decimals,
             fixed,
             others,
             headers: Vec::new(),
             header_bytes: dictionary.layout(class.id).header_bytes(),
             records: 0,
-            full: Vec::new(),
+            counts: Vec::new(),
+            pieces: vec![Vec::new(); declared.len()],
         })
     }
 
@@ -113,20 +125,30 @@ impl Batches {
 
     fn close_batch(&mut self) {
         self.spread_headers();
-        let mut sources: Vec<_> = self.fixed.iter_mut().chain(&mut self.others).collect();
-        sources.sort_by_key(|source| source.position);
-        let columns = sources.into_iter().map(|source| source.column.finish()).collect();
-        let options = RecordBatchOptions::new().with_row_count(Some(self.records));
-        let schema = Arc::clone(&self.schema);
-        self.full.push(RecordBatch::try_new_with_options(schema, columns, &options).expect(FITS));
-        self.records = 0;
+        for source in self.fixed.iter_mut().chain(&mut self.others) {
+            self.pieces[source.position].push(source.column.finish());
+        }
+        self.counts.push(std::mem::take(&mut self.records));
     }
 
-    pub(crate) fn finish(mut self) -> Columns {
+    pub(crate) fn finish(mut self, py: Python<'_>) -> PyResult<Columns> {
         if self.records > 0 {
             self.close_batch();
         }
-        Columns { schema: self.schema, batches: self.full }
+        for at in self.decimals {
+            // Polars reads a table through this stream, so a wider type would stop it.
+            let (field, digits_max) = (&mut self.fields[at], decimals::NARROW_DIGITS);
+            let ty = decimals::convert(py, field.name(), &mut self.pieces[at], digits_max)?;
+            field.set_data_type(ty);
+        }
+        let schema = Arc::new(Schema::new(self.fields));
+        let batch = |(at, count): (usize, usize)| {
+            let columns = self.pieces.iter().map(|pieces| Arc::clone(&pieces[at])).collect();
+            let options = RecordBatchOptions::new().with_row_count(Some(count));
+            RecordBatch::try_new_with_options(Arc::clone(&schema), columns, &options).expect(FITS)
+        };
+        let batches = self.counts.into_iter().enumerate().map(batch).collect();
+        Ok(Columns { schema, batches })
     }
 }
 

@@ -1,7 +1,7 @@
 //! The rows of an SQL statement as columns.
 //!
 //! In SQL a type belongs to a value, so a column gets the type of its values. Times are in
-//! microseconds, as in the rows.
+//! microseconds, as in the rows. Decimals and UUIDs are text to SQL, so their declared type counts.
 
 use std::sync::Arc;
 
@@ -22,10 +22,14 @@ use pyo3::types::{
     PyBool, PyByteArray, PyBytes, PyDate, PyDateTime, PyDelta, PyDict, PyFloat, PyInt, PyList,
     PyString, PyTime, PyTuple, PyTzInfo,
 };
+use quorate::schema::TextType;
+use quorate_sql::declared_text_type;
 
+use super::decimals::{self, NARROW_DIGITS, WIDE_DIGITS};
 use super::{Columns, FITS, reference_fields};
 use crate::errors::error;
 use crate::sql::HeldRows;
+use crate::text_types;
 use crate::values::Handle;
 use crate::waiting::yield_gil;
 
@@ -55,6 +59,28 @@ fn any(rows: &Object<'_>, at: usize) -> PyResult<Option<ArrayRef>> {
     }
 }
 
+/// A column of decimals or of UUIDs; None for any other, and if it has other values too.
+fn marked(
+    rows: &Object<'_>,
+    (at, name): (usize, &str),
+    declared: Option<&str>,
+    digits_max: usize,
+) -> PyResult<Option<ArrayRef>> {
+    let Some(text_type) = declared.and_then(declared_text_type) else { return Ok(None) };
+    let texts = match rows.cast::<HeldRows>() {
+        Ok(held) => match plain(rows, at)?.filter(|it| *it.data_type() == DataType::LargeUtf8) {
+            Some(texts) => Ok(texts),
+            None => Values { list: &held.get().column(rows.py(), at)?, at: None }.texts(text_type),
+        },
+        Err(_) => Values { list: rows.cast()?, at: Some(at) }.texts(text_type),
+    };
+    let Some(mut array) = fitting(texts)? else { return Ok(None) };
+    if text_type == TextType::Decimal {
+        decimals::convert(rows.py(), name, std::slice::from_mut(&mut array), digits_max)?;
+    }
+    Ok(Some(array))
+}
+
 /// All columns of these rows.
 #[pyfunction]
 pub(crate) fn result_columns(
@@ -64,6 +90,10 @@ pub(crate) fn result_columns(
 ) -> PyResult<Columns> {
     let mut columns = Vec::new();
     for (at, (name, declared)) in names.into_iter().zip(types).enumerate() {
+        if let Some(array) = marked(rows, (at, &name), declared.as_deref(), WIDE_DIGITS)? {
+            columns.push((name, array));
+            continue;
+        }
         let Some(mut array) = any(rows, at)? else {
             let message = format!(
                 "cannot convert the column {name:?}: no single Arrow type can hold all its values. \
@@ -84,6 +114,18 @@ pub(crate) fn result_columns(
 pub(crate) fn plain_column(rows: &Object<'_>, at: usize) -> PyResult<Option<Columns>> {
     let count = rows.len()?;
     Ok(plain(rows, at)?.map(|array| table(vec![("values".to_owned(), array)], count)))
+}
+
+/// One column of these rows, in a type that Polars has; None unless it has decimals or UUIDs.
+#[pyfunction]
+pub(crate) fn marked_column(
+    rows: &Object<'_>,
+    at: usize,
+    name: String,
+    declared: Option<&str>,
+) -> PyResult<Option<Columns>> {
+    let (array, count) = (marked(rows, (at, &name), declared, NARROW_DIGITS)?, rows.len()?);
+    Ok(array.map(|array| table(vec![(name, array)], count)))
 }
 
 /// The memory of one column; None unless it has only integers, only floats or only datetimes.
@@ -236,6 +278,25 @@ impl<'py> Values<'_, 'py> {
         } else {
             return self.moments(&first);
         })
+    }
+
+    /// The stored spelling of each `Decimal` or `UUID`. Text that is no such value stays as it is.
+    fn texts(&self, text_type: TextType) -> Result<ArrayRef, Stop> {
+        let class = text_types::class(self.list.py(), text_type)?;
+        let mut all = LargeStringBuilder::with_capacity(self.list.len(), 0);
+        self.each(|value| {
+            match value {
+                None => all.append_null(),
+                Some(value) if value.is_exact_instance(class) => {
+                    let text = value.str()?;
+                    let text = text.to_str()?;
+                    all.append_value(text_type.stored(text).as_deref().unwrap_or(text));
+                }
+                Some(value) => all.append_value(exactly::<PyString>(value)?.to_str()?),
+            }
+            Ok(())
+        })?;
+        Ok(Arc::new(all.finish()))
     }
 
     fn moments(&self, first: &Object<'py>) -> Result<ArrayRef, Stop> {
