@@ -147,6 +147,7 @@ nav:
           - quorate.status: reference/python/status.md
           - quorate.aio: reference/python/aio.md
           - quorate.dbapi: reference/python/dbapi.md
+          - quorate.sqlalchemy: reference/python/sqlalchemy.md
           - quorate.sqlite: reference/python/sqlite.md
           - quorate.testing: reference/python/testing.md
           - quorate.zookeeper: reference/python/zookeeper.md

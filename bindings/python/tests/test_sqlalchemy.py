@@ -15,6 +15,7 @@ import pytest
 import quorate
 import sqlalchemy as sa
 from conftest import FULL, local_zone
+from quorate.sqlalchemy import DecimalText
 from sqlalchemy import orm
 from sqlalchemy.dialects.sqlite import insert
 
@@ -112,6 +113,25 @@ def test_numeric_rounds_nothing_within_its_scale(engine: sa.Engine) -> None:
                 connection.execute(table.insert(), {"amount": amount})
         connection.execute(table.insert(), [{"amount": it} for it in (Decimal(1) / 3, 5, None)])
         assert connection.scalars(table.select()).all() == [Decimal("0.33"), 5, None]
+
+
+def test_decimal_text_keeps_every_digit(engine: sa.Engine) -> None:
+    portable = sa.Numeric(10, 2).with_variant(DecimalText(), "quorate")
+    columns: Any = sa.Column("total", DecimalText), sa.Column("fee", portable)
+    table = sa.Table("bill", sa.MetaData(), *columns)
+    table.create(engine)
+    reflected = sa.Table("bill", sa.MetaData(), autoload_with=engine)
+    assert [type(it.type) for it in reflected.columns] == [DecimalText] * 2
+    long = "12345678901234567890.10"
+    given: list[Any] = [None, Decimal("9.50"), 100, Decimal(long), long + "1", 2**70]
+    with engine.begin() as connection:
+        connection.execute(table.insert(), [{"total": it, "fee": it} for it in given])
+        for column in *table.columns, reflected.c.total:
+            found = connection.scalars(sa.select(column).order_by(column)).all()
+            assert [*map(repr, found)] == [repr(it and Decimal(it)) for it in given]
+        total = table.c.total
+        sums = sa.select(sa.func.sum(total * Decimal("1.1") + 1)).where(total < Decimal(101))
+        assert str(connection.scalar(sums)) == "122.450"
 
 
 def test_tables_are_reflected(engine: sa.Engine) -> None:

@@ -29,6 +29,7 @@ from sqlalchemy.util import asbool, warn
 from .. import dbapi as driver
 from .._database import Database
 from .._parameters import Roundable
+from ..sqlalchemy import DecimalText
 from . import _sources
 
 _Processor = Callable[[Any], Any]
@@ -145,14 +146,8 @@ class _Uuid(types.Uuid[Any]):
         return lambda value: read(value.hex if isinstance(value, UUID) else value)
 
 
-class DecimalText(_Numeric):
-    """A reflected ``decimal`` column. A copy of its table gets the same type."""
-
-    __visit_name__ = "DECIMAL_TEXT"
-
-
 class UuidText(_Uuid):
-    """As ``DecimalText``."""
+    """A reflected ``uuid`` column. A copy of its table gets the same type."""
 
     __visit_name__ = "UUID_TEXT"
 
@@ -181,6 +176,7 @@ class Dialect(SQLiteDialect):
         types.Time: _Time,
         types.JSON: _Json,
         types.Numeric: _Numeric,
+        DecimalText: DecimalText,
         types.Uuid: _Uuid,
         types.Float: types.Float,  # a Numeric in SQLAlchemy 2.0
     }
