@@ -134,6 +134,35 @@ def test_decimal_text_keeps_every_digit(engine: sa.Engine) -> None:
         assert str(connection.scalar(sums)) == "122.450"
 
 
+def test_a_subclass_of_uuid_keeps_its_own_processors(engine: sa.Engine) -> None:
+    class Hyphenated(sa.Uuid[Any]):
+        def bind_processor(self, dialect: Any) -> Any:
+            return lambda value: value and str(value)
+
+    class Shouted(sa.Uuid[Any]):
+        def result_processor(self, dialect: Any, coltype: object) -> Any:
+            return lambda value: value.upper()
+
+    class Renamed(sa.Uuid[Any]):
+        pass
+
+    def found(column: str, kind: Any) -> Any:
+        chosen = sa.column(column, kind)
+        query = sa.select(chosen).select_from(sa.table("account")).where(chosen == key)
+        with engine.connect() as connection:
+            return connection.scalar(query)
+
+    key = uuid.UUID(int=10)
+    with engine.begin() as connection:
+        connection.exec_driver_sql("CREATE TABLE account (plain TEXT, marked UUID_TEXT)")
+        connection.exec_driver_sql("INSERT INTO account VALUES (?, ?)", (str(key), str(key)))
+    with pytest.warns(RuntimeWarning, match="Hyphenated .* 0.3.0") as warned:
+        assert [found(it, Hyphenated()) for it in ("plain", "marked")] == [key, key]
+    assert len(warned) == 1
+    assert found("marked", Shouted()) == str(key).upper()
+    assert found("marked", Renamed()) == key
+
+
 def test_tables_are_reflected(engine: sa.Engine) -> None:
     metadata = sa.MetaData()
     metadata.reflect(engine)

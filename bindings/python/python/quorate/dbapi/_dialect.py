@@ -16,6 +16,7 @@ import threading
 from collections.abc import Callable
 from datetime import date, datetime, time, timezone
 from decimal import Decimal
+from functools import cache
 from pathlib import Path
 from typing import Any
 from uuid import UUID
@@ -58,6 +59,10 @@ _OPTIONS: dict[str, _Processor] = {
 
 #: The clauses of keys that reflection loses, as the catalog writes them. Quoted text is skipped.
 _UNREFLECTED = re.compile(r"""'[^']*'|"[^"]*"|(COLLATE CASEFOLD|USING \w+)""")
+
+#: The methods by which a type chooses the stored form of its values, and those that read it.
+_WRITERS = ("bind_processor", "bind_expression", "literal_processor")
+_READERS = ("result_processor", "column_expression")
 
 
 class _DateTime(types.DateTime):
@@ -141,9 +146,24 @@ class _Uuid(types.Uuid[Any]):
     """SQLAlchemy writes 32 digits, which a ``uuid`` column takes too. That gives a ``UUID``."""
 
     def result_processor(self, dialect: Any, coltype: object) -> _Processor:
-        read = super().result_processor(dialect, coltype)
-        assert read is not None
-        return lambda value: read(value.hex if isinstance(value, UUID) else value)
+        read = super().result_processor(dialect, coltype) or (lambda value: value)
+        return lambda value: read(str(value) if isinstance(value, UUID) else value)
+
+
+def _overrides(kind: type, *methods: str) -> bool:
+    return any(getattr(kind, name) is not getattr(types.Uuid, name) for name in methods)
+
+
+@cache
+def _with_own_processors(kind: type) -> type:
+    """A program's subclass of ``Uuid``, made able to read a ``uuid`` column. Because of the cache,
+    each class warns once."""
+    if _overrides(kind, *_WRITERS):
+        warn(
+            f"{kind.__name__} may miss rows that release 0.3.0 wrote, because that ignored its "
+            "processors and stored 32 digits without hyphens. Rewrite such rows, if there are any"
+        )
+    return type(kind.__name__, (_Uuid, kind), {})
 
 
 class UuidText(_Uuid):
@@ -198,6 +218,14 @@ class Dialect(SQLiteDialect):
     @classmethod
     def import_dbapi(cls) -> Any:
         return driver
+
+    def type_descriptor(self, typeobj: Any) -> Any:
+        """``colspecs`` alone would replace a program's subclass of ``Uuid``."""
+        kind: type = type(typeobj)
+        is_foreign = isinstance(typeobj, types.Uuid) and not isinstance(typeobj, _Uuid)
+        if is_foreign and _overrides(kind, *_WRITERS, *_READERS):
+            return typeobj.adapt(_with_own_processors(kind))
+        return super().type_descriptor(typeobj)
 
     def create_connect_args(self, url: URL) -> tuple[list[Any], dict[str, Any]]:
         options: dict[str, Any] = {}
