@@ -559,6 +559,15 @@ impl Database {
         })
     }
 
+    /// True if the table that SQL knows by this name numbers its rows with an autoid.
+    fn has_autoid(&self, py: Python<'_>, table: &str) -> PyResult<bool> {
+        self.ask(py, |database| {
+            let schema = database.dictionary();
+            let class = schema.live_classes().find(|it| it.name.eq_ignore_ascii_case(table));
+            class.is_some_and(|it| it.autoid.is_some_and(|field| !schema.is_hidden(it, field)))
+        })
+    }
+
     fn __repr__(&self) -> String {
         let state = if self.is_open() { "" } else { " closed" };
         format!("<quorate.Database {:?}{state}>", self.name)

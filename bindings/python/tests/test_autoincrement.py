@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+from typing import Any
+
+import pytest
+import quorate
 import sqlalchemy as sa
 from quorate import dbapi
 from quorate.testing import LocalCluster
@@ -58,4 +62,40 @@ def test_the_orm_relates_new_objects() -> None:
         session.commit()
         rows = session.execute(sa.select(Line.id, Line.before).order_by(Line.id)).all()
         assert [tuple(row) for row in rows] == [(1, None), (2, 1), (3, 1)]
+    engine.dispose()
+
+
+def test_a_conflict_on_a_generated_key_names_the_remedy() -> None:
+    class Base(orm.DeclarativeBase):
+        pass
+
+    class Sale(Base):
+        __tablename__ = "sale"
+        id: orm.Mapped[int] = orm.mapped_column(primary_key=True)
+        item: orm.Mapped[str | None]
+
+    def conflict(*steps: Any) -> str:
+        with orm.Session(engine) as first, orm.Session(engine) as second:
+            for session in first, second:
+                for step in steps:
+                    session.add(Sale()) if step is Sale else session.execute(step)
+                    session.flush()
+            first.commit()
+            with pytest.raises(sa.exc.OperationalError) as lost:
+                second.commit()
+        assert isinstance(lost.value.orig, quorate.ConflictError)
+        return str(lost.value)
+
+    engine = sa.create_engine("quorate://")
+    Base.metadata.create_all(engine)
+    for insert in Sale, sa.insert(Sale).values([{"item": "a"}, {"item": "b"}]):
+        assert "create sale with sqlite_autoincrement=True" in conflict(insert)
+    update = sa.update(Sale).values(item=Sale.item + "!")
+    for step in update, sa.insert(Sale).values(id=9), sa.insert(Sale).values([{"id": 10}]):
+        assert "autoincrement" not in conflict(step)
+    # The stored table counts, because a reflected one does not have the option.
+    with engine.begin() as connection:
+        connection.exec_driver_sql(TABLE)
+    invoice = sa.Table("invoice", sa.MetaData(), autoload_with=engine)
+    assert "autoincrement" not in conflict(invoice.insert().values(name="a"), update)
     engine.dispose()

@@ -14,21 +14,28 @@ from __future__ import annotations
 import re
 import threading
 from collections.abc import Callable
+from contextlib import suppress
 from datetime import date, datetime, time, timezone
 from decimal import Decimal
 from functools import cache
 from pathlib import Path
 from typing import Any
 from uuid import UUID
+from weakref import WeakKeyDictionary
 
 from sqlalchemy import exc, types
 from sqlalchemy.dialects.sqlite import JSON
-from sqlalchemy.dialects.sqlite.base import SQLiteDialect, SQLiteTypeCompiler
+from sqlalchemy.dialects.sqlite.base import (
+    SQLiteDialect,
+    SQLiteExecutionContext,
+    SQLiteTypeCompiler,
+)
 from sqlalchemy.engine import URL
 from sqlalchemy.util import asbool, warn
 
 from .. import dbapi as driver
 from .._database import Database
+from .._errors import Error
 from .._parameters import Roundable
 from ..sqlalchemy import DecimalText
 from . import _sources
@@ -59,6 +66,9 @@ _OPTIONS: dict[str, _Processor] = {
 
 #: The clauses of keys that reflection loses, as the catalog writes them. Quoted text is skipped.
 _UNREFLECTED = re.compile(r"""'[^']*'|"[^"]*"|(COLLATE CASEFOLD|USING \w+)""")
+
+#: For each connection, the tables whose keys its open transaction has left to the database.
+_GENERATED: WeakKeyDictionary[Any, set[str]] = WeakKeyDictionary()
 
 #: The methods by which a type chooses the stored form of its values, and those that read it.
 _WRITERS = ("bind_processor", "bind_expression", "literal_processor")
@@ -179,6 +189,35 @@ class _TypeCompiler(SQLiteTypeCompiler):
     visit_UUID_TEXT = visit_DECIMAL_TEXT
 
 
+class _Context(SQLiteExecutionContext):
+    def post_exec(self) -> None:
+        """Notes an insert that generated its key, because a conflict does not name its record."""
+        if not self.isinsert:
+            return
+        table: Any = getattr(self.invoked_statement, "table", None)
+        key = getattr(table, "autoincrement_column", None)
+        connection = _own(self.root_connection.connection)
+        if key is None or table.schema not in (None, "main") or connection.autocommit:
+            return
+        # With several rows in one VALUES, SQLAlchemy numbers the parameters.
+        given = self.compiled_parameters[0]
+        if given.get(key.key) is None and given.get(f"{key.key}_m0") is None:
+            _GENERATED.setdefault(connection, set()).add(table.name)
+
+
+def _own(connection: Any) -> Any:
+    """The driver's connection, which the pool may have wrapped."""
+    return getattr(connection, "dbapi_connection", connection)
+
+
+def _without_autoincrement(connection: driver.Connection, tables: set[str]) -> list[str]:
+    """The schema decides, because a model or a reflected table may differ from the stored one."""
+    # The conflict must reach the program even if the database was closed meanwhile.
+    with suppress(Error):
+        return [it for it in sorted(tables) if not connection.database._native.has_autoid(it)]
+    return []
+
+
 class Dialect(SQLiteDialect):
     """``quorate://`` is a new database in memory, ``quorate:///data`` one in a folder,
     ``quorate://:SECRET@host:port`` a guest of a cluster, and ``quorate://?attach=NAME`` a worker.
@@ -189,6 +228,7 @@ class Dialect(SQLiteDialect):
     supports_statement_cache = True
     returns_native_bytes = True
     type_compiler_cls = _TypeCompiler
+    execution_ctx_cls = _Context
     colspecs = {
         **SQLiteDialect.colspecs,
         types.DateTime: _DateTime,
@@ -281,6 +321,23 @@ class Dialect(SQLiteDialect):
                     "plain keys or omitted. To copy them, run their SQL from sqlite_master"
                 )
         return super().get_indexes(connection, table_name, schema, **options)
+
+    def do_commit(self, dbapi_connection: Any) -> None:
+        connection = _own(dbapi_connection)
+        generated = _GENERATED.pop(connection, None)
+        try:
+            dbapi_connection.commit()
+        except driver.ConflictError as error:
+            if generated and (tables := _without_autoincrement(connection, generated)):
+                error.args = (
+                    f"{error}. Overlapping inserts generate the same INTEGER PRIMARY KEY: to avoid "
+                    f"that, create {' and '.join(tables)} with sqlite_autoincrement=True",
+                )
+            raise
+
+    def do_rollback(self, dbapi_connection: Any) -> None:
+        _GENERATED.pop(_own(dbapi_connection), None)
+        super().do_rollback(dbapi_connection)
 
     def is_disconnect(self, e: Exception, connection: Any, cursor: Any) -> bool:
         return isinstance(e, driver.InterfaceError)
