@@ -163,6 +163,15 @@ def test_a_subclass_of_uuid_keeps_its_own_processors(engine: sa.Engine) -> None:
     assert found("marked", Renamed()) == key
 
 
+def test_the_server_sets_the_time(engine: sa.Engine) -> None:
+    made = sa.Column("made", sa.DateTime(timezone=True), server_default=sa.func.now())
+    table = sa.Table("note", sa.MetaData(), sa.Column("text", sa.Text), made)
+    table.create(engine)
+    with engine.begin() as connection:
+        connection.execute(table.insert(), {"text": "a"})
+        assert connection.execute(sa.select(made)).scalar_one().year > 2000
+
+
 def test_tables_are_reflected(engine: sa.Engine) -> None:
     metadata = sa.MetaData()
     metadata.reflect(engine)
