@@ -140,8 +140,10 @@ impl Direct {
             };
         }
         let found = transaction.look_up(index.lookup().ok()?, &key[..terms.len()]).ok()?;
-        let may_lack_autoid = self.table.class().autoid.is_some()
-            && found.as_ref().map_or_else(|| transaction.writes() > 0, |it| it.0.is_provisional());
+        let may_lack_autoid = self.table.class().autoid.is_some_and(|autoid| match &found {
+            Some((handle, record)) => handle.is_provisional() && record.view().is_null(autoid),
+            None => transaction.writes() > 0,
+        });
         (!may_lack_autoid).then_some(found)
     }
 
@@ -237,6 +239,12 @@ impl Direct {
         }
         rowids.touch(handle);
         let Work::Update(_, sets) = &self.work else {
+            // `last_insert_rowid()` cannot ask a deleted row for its autoid.
+            if rowids.last.get() == LastRow::Awaited(handle)
+                && let Some(autoid) = transaction.autoid(handle).ok()?
+            {
+                rowids.last.set(LastRow::Known(autoid as i64));
+            }
             transaction.delete(handle).ok()?;
             return Some(Wrote::Changed(returns.then(|| self.copy(&record, &self.returning))));
         };

@@ -76,6 +76,15 @@ pub(super) enum Aggregate {
     Extreme(usize, bool),
 }
 
+impl Aggregate {
+    fn column(&self) -> Option<usize> {
+        match *self {
+            Aggregate::CountAll => None,
+            Aggregate::Count(column) | Aggregate::Extreme(column, _) => Some(column),
+        }
+    }
+}
+
 /// A query with its plan.
 pub(super) struct Query {
     pub(super) table: Rc<Table>,
@@ -85,6 +94,7 @@ pub(super) struct Query {
     moves_nulls: bool,
     limit: Option<Term>,
     offset: Option<Term>,
+    reads_autoid: bool,
 }
 
 impl Select {
@@ -99,8 +109,20 @@ impl Select {
         let survey = Survey { table: &self.table, transaction, planning };
         let split = self.split_lists().and_then(|arms| self.plan_arms(&survey, &arms));
         let arms = split.or_else(|| self.plan_arms(&survey, &self.arms))?;
+        let reads_autoid = self.columns().any(|at| self.table.columns[at].ty == Type::Autoid);
         let Select { table, output, order, moves_nulls, limit, offset, .. } = self;
-        Some(Rc::new(Query { table, output, arms, order, moves_nulls, limit, offset }))
+        let query = Query { table, output, arms, order, moves_nulls, limit, offset, reads_autoid };
+        Some(Rc::new(query))
+    }
+
+    /// The columns that it names anywhere.
+    fn columns(&self) -> impl Iterator<Item = usize> {
+        let given: Vec<usize> = match &self.output {
+            Output::Rows(fields) => fields.iter().filter_map(Field::column).collect(),
+            Output::Aggregates(all) => all.iter().filter_map(Aggregate::column).collect(),
+        };
+        let compared = self.arms.iter().flatten().map(|comparison| comparison.column);
+        given.into_iter().chain(compared).chain(self.order.iter().map(|term| term.0))
     }
 
     fn plan_arms(&self, survey: &Survey<'_>, arms: &[Vec<Comparison>]) -> Option<Vec<Arm>> {

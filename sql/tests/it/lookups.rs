@@ -230,3 +230,48 @@ fn the_few_rows_that_have_a_value_are_found_by_its_index() {
     }
     reads(s, "DELETE FROM t WHERE deleted IS NOT NULL", &[], "", 4);
 }
+
+#[test]
+fn an_or_keeps_its_indexes_after_a_write() {
+    let s = &mut filled(
+        "CREATE TABLE t (id INTEGER PRIMARY KEY AUTOINCREMENT, a INT, b INT, n INT);
+         CREATE INDEX by_a ON t (a);
+         CREATE INDEX by_b ON t (b);
+         CREATE TABLE other (n INT);
+         @rows INSERT INTO t SELECT i, i > 1000, i > 1500, i FROM n;
+         BEGIN",
+    );
+    let last = "SELECT id FROM t WHERE a = ? OR b = ? ORDER BY id DESC LIMIT 2";
+    for (write, value, answer) in [
+        ("INSERT INTO other VALUES (1)", 0, "1500, 1499"),
+        ("UPDATE t SET b = 1 WHERE id = 1500", 0, "1499, 1498"),
+        ("INSERT INTO t (a, b) VALUES (0, 1), (1, 1), (1, 0)", 0, "2003, 2001"),
+        ("INSERT INTO t (a, b) VALUES (2, 1)", 2, "2004"),
+    ] {
+        ask(s, write);
+        reads(s, last, &[value.into(), value.into()], answer, 4);
+        reads(s, "SELECT sum(n) FROM t WHERE a = 3 OR b = 3 OR id = 5", &[], "5", 1);
+    }
+    let claim = "UPDATE t SET n = 0 WHERE id =
+        (SELECT id FROM t WHERE a = 1 OR b = 1 ORDER BY id LIMIT 1) RETURNING id";
+    reads(s, claim, &[], "1001", 3);
+    ask(s, "INSERT INTO t (a, b) VALUES (4, 4)");
+    let take = "DELETE FROM t WHERE id =
+        (SELECT id FROM t WHERE a = 4 OR b = 4 ORDER BY id LIMIT 1) RETURNING id";
+    reads(s, take, &[], "2005", 3);
+    assert_eq!(ask(s, "SELECT last_insert_rowid()"), "2005");
+}
+
+#[test]
+fn a_query_that_reads_no_autoid_reserves_none() {
+    let s = &mut filled(
+        "CREATE TABLE t (id INTEGER PRIMARY KEY AUTOINCREMENT, a INT);
+         CREATE INDEX by_a ON t (a);
+         BEGIN; INSERT INTO t (a) VALUES (1), (2), (2)",
+    );
+    let before = s.database().visible_index();
+    assert_eq!(ask(s, "SELECT a FROM t WHERE a < 2 OR a > 1 ORDER BY a LIMIT 5"), "1, 2, 2");
+    assert_eq!(ask(s, "SELECT count(*) FROM t WHERE a = 2"), "2");
+    assert_eq!(s.database().visible_index(), before);
+    assert_eq!(ask(s, "SELECT count(id) FROM t WHERE a = 2"), "2");
+}

@@ -90,9 +90,12 @@ impl<'t> Run<'t> {
         values: &[SqlValue<'_>],
     ) -> Option<Run<'t>> {
         let (table, (offset, left)) = (&query.table, query.window(values)?);
-        // A new row may have to take its autoid.
-        if table.class().autoid.is_some() && transaction.writes() > 0 || left == 0 {
+        if left == 0 {
             return None;
+        }
+        // New rows take their autoids first. If they cannot, SQLite reads NULL or gives the error.
+        if query.reads_autoid && transaction.writes() > 0 {
+            transaction.give_autoids(&table.class().name).ok()?;
         }
         let (reading, mut arms) = (Reading::new(context, table, transaction), SmallVec::new());
         for (at, arm) in query.arms.iter().enumerate() {
