@@ -9,7 +9,7 @@ use crate::context::Counters;
 use crate::prepare::{Action, Cache};
 use crate::rowid::LastRow;
 use crate::session::Done;
-use crate::shape::OnViolation;
+use crate::syntax::OnViolation;
 use crate::transaction::engine;
 use crate::{Error, ErrorKind, Session, SqlValue, StatementKind};
 
@@ -44,7 +44,6 @@ impl Session {
     /// if it wrote nothing and the node did lag; the node has caught up then.
     pub(crate) fn change(
         &mut self,
-        sql: &str,
         values: &[SqlValue<'_>],
         may_be_stale: bool,
     ) -> Result<Option<Done>, Error> {
@@ -55,7 +54,7 @@ impl Session {
         let rowid_before = self.context.rowids.last.get();
         let mut result = self.change_atomically(values);
         if may_be_stale && let Some(snapshot) = self.unchecked_snapshot(result.as_ref().err()) {
-            match self.is_behind(sql, snapshot) {
+            match self.is_behind(snapshot) {
                 Ok(false) => {}
                 Ok(true) => {
                     self.context.rowids.last.set(rowid_before);

@@ -14,8 +14,8 @@ use quorate::{CommitError, FreshError, Freshness, Index, Isolation};
 
 use crate::direct::Direct;
 use crate::memory::WRITE_SET_BYTES;
+use crate::prepare::Action;
 use crate::session::Done;
-use crate::tokens::Tokens;
 use crate::transaction::engine;
 use crate::turns::Turn;
 use crate::{Error, ErrorKind, Session};
@@ -131,8 +131,8 @@ impl Session {
 
     /// Catches up with the cluster. True if it has commits that the snapshot lacks.
     #[cold]
-    pub(crate) fn is_behind(&self, sql: &str, snapshot: Index) -> Result<bool, Error> {
-        if self.writes_local_class(sql) {
+    pub(crate) fn is_behind(&self, snapshot: Index) -> Result<bool, Error> {
+        if self.writes_local_class() {
             return Ok(false);
         }
         Ok(self.catch_up(None).map_err(unconfirmed)? > snapshot)
@@ -155,11 +155,8 @@ impl Session {
     }
 
     /// No other node has rows of a local class, and it can be written without a quorum.
-    pub(crate) fn writes_local_class(&self, sql: &str) -> bool {
-        let outer = Tokens::new(sql).filter(|token| token.depth == 0);
-        let behind = outer.skip_while(|token| !token.is_any(&["INTO", "UPDATE", "FROM"])).skip(1);
-        let mut tables = behind.filter_map(|token| self.tables.find(&token.name()?));
-        tables.next().is_some_and(|table| table.class().local)
+    pub(crate) fn writes_local_class(&self) -> bool {
+        matches!(&self.cache.current().action, Action::Change(change) if change.table.class().local)
     }
 }
 

@@ -127,8 +127,9 @@ impl Span {
             }
             // To SQLite a date is text, which comes after all numbers and before all blobs.
             let is_lower = matches!(operator, Operator::Above { .. });
-            return match argument.with_numeric_affinity() {
+            return match argument.value() {
                 SqlValue::Null => false,
+                value if has_numeric_text && wide_number(&value).is_some() => is_lower,
                 SqlValue::Integer(_) | SqlValue::Real(_) => is_lower,
                 SqlValue::Text(text) => self.limit_by_text(dictionary, ty, operator, &text),
                 SqlValue::Blob(_) => !is_lower,

@@ -94,7 +94,6 @@ pub(crate) fn around(text: &str) -> (Option<i128>, Option<i128>) {
     if let Some(time_ns) = instant_ns(text) {
         return (Some(time_ns), Some(time_ns));
     }
-    // SQLite may take any other text for a number.
     let mut rest = text.as_bytes();
     let Some(year @ 2..=9998) = take_number(&mut rest, 4).filter(|_| rest.starts_with(b"-")) else {
         return (None, None);

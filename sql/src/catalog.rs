@@ -6,8 +6,8 @@
 use std::sync::Arc;
 
 use crate::guard::Guarded;
+use crate::syntax::{Tokens, Tree};
 use crate::tables::{Dialect, Table};
-use crate::tokens::{Token, Tokens};
 use crate::{Error, ErrorKind, Session, vtab};
 
 impl Session {
@@ -22,8 +22,8 @@ impl Session {
 
     /// A catalog for one DDL statement. It has only the tables that the statement names, by their
     /// own name or that of an index: SQLite takes long to create each one.
-    pub(crate) fn catalog_for(&self, tokens: &[Token<'_>]) -> Result<Guarded, Error> {
-        let names: Vec<_> = tokens.iter().filter_map(Token::name).collect();
+    pub(crate) fn catalog_for(&self, tree: &Tree<'_>) -> Result<Guarded, Error> {
+        let names: Vec<_> = tree.names().collect();
         let is_named = |own: &str| names.iter().any(|name| name.eq_ignore_ascii_case(own));
         // SQLite names the indexes of keys itself.
         let has_all = names.iter().any(|name| name.to_ascii_lowercase().starts_with("sqlite_"));

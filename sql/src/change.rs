@@ -9,7 +9,7 @@
 //! A column of `excluded` has no affinity in SQLite, so a parameter compares as it does.
 
 use std::cell::Cell;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use quorate::{Committed, Handle, Value};
@@ -19,17 +19,16 @@ use crate::context::{Context, Written};
 use crate::convert::reference_text;
 use crate::guard::Facts;
 use crate::prepare::{Action, Prepared, mixed_with_catalog};
-use crate::shape::{self, Dml, OnViolation};
 use crate::sqlite::Statement;
+use crate::syntax::{self, Edits, ExprId, Node, OnViolation, Span, Tree, Verb, Write};
 use crate::tables::Table;
-use crate::tokens::{Token, parameter_numbers};
 use crate::write::{Target, Writing};
 use crate::{Error, ErrorKind, Session, SqlValue, StatementKind, quote_name, to_sql};
 
 pub(crate) type OwnedRow = Vec<SqlValue<'static>>;
 
 pub(crate) struct Change {
-    table: Rc<Table>,
+    pub(crate) table: Rc<Table>,
     statement: Statement,
     pub(crate) on_violation: OnViolation,
     is_joined: bool,
@@ -38,6 +37,9 @@ pub(crate) struct Change {
     omitted: Rc<[bool]>,
     upserts: Vec<Upsert>,
     returning: Option<Statement>,
+    /// The positions of the parameters that are the digits of a decimal, each with that of its old
+    /// spelling.
+    pub(crate) spellings: Vec<(usize, usize)>,
 }
 
 struct Upsert {
@@ -45,6 +47,8 @@ struct Upsert {
     indexes: Vec<usize>,
     /// Its parameters: those of the user, the reference to the row, each of `excluded`.
     update: Option<Statement>,
+    /// How many parameters the user's statement has.
+    parameters: usize,
     excluded: Vec<usize>,
 }
 
@@ -58,53 +62,42 @@ pub(crate) struct Changed {
     pub(crate) returned: Vec<OwnedRow>,
 }
 
-/// Copies parts of a statement into new ones, in which each parameter keeps its number.
-struct Rewriter<'a> {
-    sql: &'a str,
-    table: &'a Table,
-    names: Vec<Option<String>>,
-    /// The number of the parameter that starts at an offset.
-    numbers: HashMap<usize, usize>,
-}
-
 impl Session {
     /// None if the statement writes to a temporary table, where SQLite does it all.
     pub(crate) fn compile_change(
         &mut self,
-        sql: &str,
-        tokens: &[Token<'_>],
-        dml: &Dml<'_>,
+        tree: &Tree<'_>,
+        write: &Write,
     ) -> Result<Option<Prepared>, Error> {
-        let body = &sql[..dml.cut.unwrap_or(sql.len())];
+        let sql = tree.sql;
+        let body = &sql[..write.cut.map_or(sql.len(), |cut| tree.tokens[cut].start)];
         let (statement, facts) = self.compile_noting_keys(body)?;
         let table = facts.target.as_ref().and_then(|name| self.tables.find(name));
         let Some(table) = table.cloned() else { return Ok(None) };
         check(&table, &facts)?;
         self.context.expect_open(&table)?;
-        let (omitted, on_violation) = (omitted(&table, dml.columns.as_deref())?, dml.on_violation);
+        let omitted = omitted(&table, tree, write)?;
         let mut prepared = Prepared::new(StatementKind::Write, Action::Nothing);
-        prepared.has_numeric_text = self.has_numeric_text(tokens, &facts) || dml.cut.is_some();
+        prepared.has_numeric_text = facts.uses_temporary || write.cut.is_some();
         prepared.description.parameters = statement.parameter_names();
         let mut functions = self.tables.functions.iter().filter(|it| it.class == table.class);
         let searches = functions.any(|it| facts.reads.iter().any(|read| read.0 == it.name));
-        prepared.description.queries_its_table = searches || queries(&table, tokens, &facts);
+        prepared.description.queries_its_table = searches || queries(&table, tree, &facts);
         let names_autoid = Cell::new(self.names_autoid(&facts));
-        let of_body = &tokens[..tokens.partition_point(|token| token.start < body.len())];
-        let statement = self.taking_least(body, of_body).unwrap_or(statement);
-        let (is_joined, upserts, returning) = (dml.is_joined, Vec::new(), None);
         let mut change = Change {
             table,
             statement,
-            on_violation,
-            is_joined,
-            gathers: searches && dml.is_insert,
+            on_violation: write.on_violation,
+            is_joined: !write.from.is_empty(),
+            gathers: searches && write.verb == Verb::Insert,
             omitted,
-            upserts,
-            returning,
+            upserts: Vec::new(),
+            returning: None,
+            spellings: Vec::new(),
         };
-        if dml.cut.is_some() {
-            match self.compile_clauses(sql, tokens, dml, &mut change, &names_autoid) {
-                Ok(names) => prepared.description.parameters = names,
+        if write.cut.is_some() {
+            match self.compile_clauses(tree, write, &mut change, &names_autoid) {
+                Ok(()) => prepared.description.parameters = tree.parameter_names(),
                 Err(error) if error.kind() != ErrorKind::Statement => return Err(error.at(None)),
                 // On an ordinary table SQLite finds the mistake at its place in the user's text.
                 Err(error) => {
@@ -120,57 +113,86 @@ impl Session {
         Ok(Some(prepared))
     }
 
-    /// Gives the names of the parameters of the whole statement.
     fn compile_clauses(
         &self,
-        sql: &str,
-        tokens: &[Token<'_>],
-        dml: &Dml<'_>,
+        tree: &Tree<'_>,
+        write: &Write,
         change: &mut Change,
         names_autoid: &Cell<bool>,
-    ) -> Result<Vec<Option<String>>, Error> {
+    ) -> Result<(), Error> {
         let table = &*change.table;
-        let rewriter = Rewriter::new(sql, table, tokens)?;
-        let (with, name) = (rewriter.copy(dml.with, None)?, quote_name(&table.name));
+        let mut edits = Edits::new(tree);
+        let with = write.with_span.map(|it| edits.text_of(it)).unwrap_or_default();
+        let name = quote_name(&table.name);
+        let alias = quote_name(&tree.name(tree[write.target].qualifier().expect("it is a table")));
         let compile = |sql: String| {
             let (statement, facts) = self.compile_noting_keys(&sql)?;
             names_autoid.set(names_autoid.get() || self.names_autoid(&facts));
             check(table, &facts).map(|()| statement)
         };
-        for upsert in &dml.upserts {
+        for upsert in &write.upserts {
             let (mut excluded, mut update) = (Vec::new(), None);
-            if let Some(set) = upsert.set {
-                let alias = quote_name(dml.alias.as_ref().unwrap_or(&table.name));
+            if let [first, .., last] | [first @ last] = &upsert.assignments[..] {
+                let set = first.span.through(last.span);
                 // As in SQLite, a table of that name hides the proposed row.
-                let is_hidden = alias.eq_ignore_ascii_case("\"excluded\"");
-                let mut copy = |part| rewriter.copy(part, (!is_hidden).then_some(&mut excluded));
-                let set = copy(set)?;
-                let condition = upsert.condition.map(copy);
-                let condition = condition.transpose()?.unwrap_or("1".into());
-                let row = format!("{} = ?{}", table.reference_name, rewriter.names.len() + 1);
+                if !alias.eq_ignore_ascii_case("\"excluded\"") {
+                    let all = upsert.filter.map_or(set, |it| set.through(tree[it].span));
+                    excluded = replace_excluded(tree, &mut edits, table, all)?;
+                }
+                let set = edits.text_of(set);
+                let condition = upsert.filter.map_or("1".into(), |it| edits.text_of(tree[it].span));
+                let row = format!("{} = ?{}", table.reference_name, tree.parameters + 1);
                 update = Some(compile(format!(
                     "{with} UPDATE main.{name} AS {alias} SET {set} WHERE {row} AND ({condition})"
                 ))?);
             }
-            change.upserts.push(Upsert { indexes: indexes_of(table, upsert)?, update, excluded });
+            let indexes = indexes_of(table, tree, upsert)?;
+            change.upserts.push(Upsert { indexes, update, parameters: tree.parameters, excluded });
         }
-        if let Some(returning) = dml.returning {
-            let (list, written) = (rewriter.copy(returning, None)?, &table.written_name);
+        if let Some(returning) = write.returning_span {
+            let (list, written) = (edits.text_of(returning), &table.written_name);
             let select = format!("{with} SELECT {list} FROM main.{name} WHERE {written} = 1");
             change.returning = Some(compile(select)?);
         }
-        Ok(rewriter.names)
+        Ok(())
     }
 }
 
-/// True if a write to the table may have a query on it: its name stands twice, or a view hides it.
-fn queries(table: &Table, tokens: &[Token<'_>], facts: &Facts) -> bool {
-    let is_table = |at: &usize| {
-        tokens[*at].name().is_some_and(|name| name.eq_ignore_ascii_case(&table.name))
-            && !tokens.get(at + 1).is_some_and(|next| next.is("."))
-    };
-    tokens.iter().any(|token| token.is("SELECT"))
-        && (facts.uses_temporary || (0..tokens.len()).filter(is_table).nth(1).is_some())
+/// Makes a parameter of each `excluded.column` within the span, and returns those columns.
+fn replace_excluded(
+    tree: &Tree<'_>,
+    edits: &mut Edits<'_>,
+    table: &Table,
+    span: Span,
+) -> Result<Vec<usize>, Error> {
+    let mut columns = Vec::new();
+    // The tokens also have those of a part that the parser has skipped.
+    for at in (span.from + 1..span.to - 1)
+        .filter(|at| tree.tokens[*at].is(".") && tree.is_named(at - 1, "excluded"))
+    {
+        let unknown = || {
+            let message =
+                format!("no such column: excluded.{}", tree.tokens[at + 1].text.escape_debug());
+            Error::new(ErrorKind::Statement, message)
+        };
+        let column = table.column(&tree.name(at + 1)).ok_or_else(unknown)?;
+        columns.push(column);
+        let number = tree.parameters + 1 + columns.len();
+        let parameter = match table.columns[column].collation() {
+            "BINARY" => format!("?{number}"),
+            collation => format!("(?{number} COLLATE {collation})"),
+        };
+        edits.replace(Span::of(at - 1).through(Span::of(at + 1)), parameter);
+    }
+    Ok(columns)
+}
+
+/// True if a write to the table may have a query on it, perhaps in a view.
+fn queries(table: &Table, tree: &Tree<'_>, facts: &Facts) -> bool {
+    let names = tree.sources.iter().filter_map(|source| source.table());
+    let is_named_twice = names.filter(|name| tree.is_named(*name, &table.name)).nth(1).is_some();
+    let has_query = tree.is_partial || tree.selects.iter().any(|select| select.rows.is_empty());
+    has_query && (facts.uses_temporary || is_named_twice || tree.is_partial)
 }
 
 fn check(table: &Table, facts: &Facts) -> Result<(), Error> {
@@ -197,88 +219,48 @@ fn writable(table: &Table, name: &str) -> Result<usize, Error> {
     table.column(name).ok_or_else(|| Error::refused(message()))
 }
 
-fn omitted(table: &Table, named: Option<&[String]>) -> Result<Rc<[bool]>, Error> {
-    let mut omitted = vec![named.is_some(); table.visible];
-    for name in named.unwrap_or_default() {
-        omitted[writable(table, name)?] = false;
+fn omitted(table: &Table, tree: &Tree<'_>, write: &Write) -> Result<Rc<[bool]>, Error> {
+    let mut omitted = vec![write.columns.is_some(); table.visible];
+    for name in write.columns.iter().flatten() {
+        omitted[writable(table, &tree.name(*name))?] = false;
     }
     Ok(omitted.into())
 }
 
-fn indexes_of(table: &Table, upsert: &shape::Upsert<'_>) -> Result<Vec<usize>, Error> {
+fn indexes_of(
+    table: &Table,
+    tree: &Tree<'_>,
+    upsert: &syntax::Upsert,
+) -> Result<Vec<usize>, Error> {
+    let names_column = |term: ExprId, column: &str| match *tree.node(tree.uncollated(term)) {
+        Node::Column { name, .. } => tree.is_named(name, column),
+        _ => false,
+    };
     let is_meant = |at: &usize| {
         let index = &table.indexes[*at];
-        let has_columns = |names: &Vec<shape::Collated>| {
-            let is_named = |part: usize| {
-                let column = &table.columns[table.original(index.parts[part].0)];
-                let fits = |collation: &str| match index.keys.folded.contains(&part) {
-                    true => ignores_case(collation),
-                    false => collation.eq_ignore_ascii_case("BINARY"),
-                };
-                names.iter().any(|(name, collation)| {
-                    name.eq_ignore_ascii_case(&column.name) && collation.as_deref().is_none_or(fits)
-                })
+        let is_named = |part: usize| {
+            let column = &table.columns[table.original(index.parts[part].0)];
+            let fits = |collation: usize| match index.keys.folded.contains(&part) {
+                true => ignores_case(&tree.name(collation)),
+                false => tree.is_named(collation, "BINARY"),
             };
-            names.len() == index.parts.len() && (0..names.len()).all(is_named)
+            let mut terms = upsert.target.iter().map(|term| term.value);
+            terms.any(|term| {
+                names_column(term, &column.name) && tree.collation(term).is_none_or(fits)
+            })
         };
-        index.is_unique && upsert.target.as_ref().is_none_or(has_columns)
+        let parts = upsert.target.len();
+        index.is_unique && (parts == 0 || parts == index.parts.len() && (0..parts).all(is_named))
     };
     // If several rows are in the way, SQLite updates the row with the same rowid, else the row
     // that the newest index finds.
     let mut indexes: Vec<usize> = (0..table.indexes.len()).rev().filter(is_meant).collect();
     indexes.sort_by_key(|at| table.numbered().is_none() || table.primary != Some(*at));
-    if indexes.is_empty() && upsert.target.is_some() {
+    if indexes.is_empty() && !upsert.target.is_empty() {
         let message = "ON CONFLICT clause does not match any PRIMARY KEY or UNIQUE constraint";
         return Err(Error::new(ErrorKind::Statement, message));
     }
     Ok(indexes)
-}
-
-impl<'a> Rewriter<'a> {
-    fn new(sql: &'a str, table: &'a Table, tokens: &[Token<'_>]) -> Result<Self, Error> {
-        let (names, numbers) = parameter_numbers(tokens)?;
-        Ok(Rewriter { sql, table, names, numbers })
-    }
-
-    /// The text of the tokens. With `excluded`, columns of that table become parameters too.
-    fn copy(
-        &self,
-        mut tokens: &[Token<'_>],
-        mut excluded: Option<&mut Vec<usize>>,
-    ) -> Result<String, Error> {
-        let mut text = String::new();
-        let mut end = tokens.first().map_or(0, |first| first.start);
-        let mut depth = 0;
-        while let Some(token) = tokens.first() {
-            // The text goes into parentheses, and must not close them.
-            depth += i32::from(token.is("(")) - i32::from(token.is(")"));
-            if depth < 0 {
-                return Err(Error::new(ErrorKind::Statement, r#"near ")": syntax error"#));
-            }
-            let mut collation = "BINARY";
-            let (mut number, mut taken) = (self.numbers.get(&token.start).copied(), 1);
-            if let (Some(excluded), [table, dot, column, ..]) = (&mut excluded, tokens)
-                && dot.is(".")
-                && table.name().is_some_and(|name| name.eq_ignore_ascii_case("excluded"))
-            {
-                let unknown = format!("no such column: excluded.{}", column.text.escape_debug());
-                let column = column.name().and_then(|name| self.table.column(&name));
-                let column = column.ok_or(Error::new(ErrorKind::Statement, unknown))?;
-                collation = self.table.columns[column].collation();
-                excluded.push(column);
-                (number, taken) = (Some(self.names.len() + 1 + excluded.len()), 3);
-            }
-            text.push_str(&self.sql[end..token.start]);
-            text.push_str(&match (number, collation) {
-                (None, _) => token.text.into(),
-                (Some(number), "BINARY") => format!("?{number} "),
-                (Some(number), _) => format!("(?{number} COLLATE {collation}) "),
-            });
-            end = tokens[taken - 1].end();
-            tokens = &tokens[taken..];
-        }
-        Ok(text)
-    }
 }
 
 impl Change {
@@ -290,6 +272,12 @@ impl Change {
         values: &[SqlValue<'_>],
         commits: bool,
     ) -> (Changed, Result<(), Error>) {
+        let spelling = |at: &(usize, usize)| match (&values[at.0], &values[at.1]) {
+            (SqlValue::Text(new), SqlValue::Text(old)) if new != old => {
+                Some((new.to_string(), old.to_string()))
+            }
+            _ => None,
+        };
         context.writing.replace(Some(Writing {
             on_violation: self.on_violation,
             omitted: Some(Rc::clone(&self.omitted)),
@@ -298,6 +286,7 @@ impl Change {
             written: self.returning.is_some().then(Vec::new),
             blocked: (self.on_violation == OnViolation::Abort && self.upserts.is_empty())
                 .then(Vec::new),
+            spellings: self.spellings.iter().filter_map(spelling).collect(),
             ..Writing::default()
         }));
         let mut result = match run_to_end(context, &mut self.statement, values) {
@@ -311,6 +300,9 @@ impl Change {
         };
         result = result.and_then(|()| self.move_keys(context));
         let writing = context.writing.take().unwrap_or_default();
+        if let Some(warning) = writing.warning {
+            context.warning.replace(Some(warning));
+        }
         let mut changed = Changed {
             rows: writing.changed_rows,
             on_violation: writing.on_violation,
@@ -407,6 +399,7 @@ impl Upsert {
         row: &[Value],
     ) -> Result<(), Error> {
         let Some(update) = &mut self.update else { return Ok(()) };
+        let values = &values[..self.parameters];
         update.bind(values.len(), &reference_text(holder.reference()).into())?;
         for (position, at) in (values.len() + 1..).zip(&self.excluded) {
             let column = &table.columns[*at];

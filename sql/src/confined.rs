@@ -24,9 +24,9 @@ use crate::memory::Meter;
 use crate::pragmas::Pragma;
 use crate::prepare::Action;
 use crate::rowid::LastRow;
-use crate::shape::Control;
+use crate::syntax::Control;
+use crate::syntax::{Kind, Tokens};
 use crate::tables::Table;
-use crate::tokens::{Kind, Tokens};
 use crate::transaction::engine;
 use crate::{Error, ErrorKind, Session, StatementKind, allowance};
 
@@ -99,7 +99,7 @@ impl Session {
         let (mut text, mut end, mut is_default) = (String::new(), 0, false);
         for token in Tokens::new(sql) {
             let is_value = match token.kind {
-                Kind::Text | Kind::Number => true,
+                Kind::Text | Kind::Blob | Kind::Number => true,
                 // SQLite takes a name behind DEFAULT for a text.
                 Kind::Word | Kind::Quoted if is_default => !token.is("VALUES"),
                 _ => token.is_any(&["TRUE", "FALSE"]),

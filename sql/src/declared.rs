@@ -2,16 +2,16 @@
 //!
 //! A constraint that the engine cannot keep is refused here, or named in a warning.
 
-use quorate::schema::{FieldDef, NewIndex, Type};
+use quorate::schema::{FieldDef, NewIndex, TextType, Type};
 use quorate::{Dictionary, Value};
 
 use crate::casefold::ignores_case;
 use crate::convert::{convert, misfit};
 use crate::guard::Guarded;
 use crate::numeric::{self, Marks};
-use crate::shape::Reader;
+use crate::syntax::{Kind, Token, Tokens, Tree};
 use crate::tables::{PRIMARY_KEY, UNIQUE_PREFIX};
-use crate::tokens::{Kind, Token, Tokens};
+use crate::typing::exact_constant;
 use crate::{Error, SqlValue};
 
 /// A connection on which a user's DDL has run.
@@ -28,62 +28,6 @@ pub(crate) struct DeclaredColumn {
     /// Its position in the primary key from 1, or 0.
     in_key: u32,
     is_generated: bool,
-}
-
-/// Refuses the constraints that no pragma shows. Their keywords cannot be names.
-pub(crate) fn check_words(tokens: &[Token<'_>], wants_foreign_keys: bool) -> Result<(), Error> {
-    for at in 0..tokens.len() {
-        let starts = |words| Reader(&tokens[at..]).take(words);
-        let message = if starts("CHECK") {
-            "CHECK constraints are not supported. Remove the constraint"
-        } else if starts("REFERENCES") && wants_foreign_keys {
-            "foreign keys are not supported. Remove the foreign key, or set PRAGMA foreign_keys = \
-             OFF to ignore it"
-        } else if starts("COLLATE") && !starts("COLLATE BINARY") && !folds_key(tokens, at) {
-            "COLLATE is not supported on a column. Use it in queries, or use COLLATE CASEFOLD in \
-             an index or UNIQUE (...) to ignore case"
-        } else if starts("ON CONFLICT") && tokens[at].depth > 0 || starts("NULL ON CONFLICT") {
-            "ON CONFLICT is not supported in a constraint. Put it in each INSERT"
-        } else {
-            continue;
-        };
-        return Err(Error::only_in_files(message).at(Some(tokens[at].start)));
-    }
-    Ok(())
-}
-
-/// True if the `COLLATE` here makes a part of an index or of a table's constraint `nocase`.
-fn folds_key(tokens: &[Token<'_>], at: usize) -> bool {
-    let is_in_key = tokens[at].depth > 1 || !tokens[1].is("TABLE");
-    is_in_key && tokens.get(at + 1).and_then(Token::name).is_some_and(|name| ignores_case(&name))
-}
-
-/// The warnings for the clauses that are accepted, and mean less than they say.
-pub(crate) fn warnings(tokens: &[Token<'_>], table: &str) -> Vec<String> {
-    let has = |words| (0..tokens.len()).any(|at| Reader(&tokens[at..]).take(words));
-    let is_deferred = |at: usize| {
-        Reader(&tokens[at..]).take("DEFERRABLE INITIALLY DEFERRED") && !tokens[at - 1].is("NOT")
-    };
-    let mut all = if has("REFERENCES") {
-        vec![format!(
-            "the foreign keys of {table} are ignored: they are not checked, and ON DELETE and ON \
-             UPDATE have no effect. Keep related rows consistent in the application"
-        )]
-    } else if (1..tokens.len()).any(is_deferred) {
-        vec![format!("DEFERRED is ignored: the constraints of {table} are checked immediately")]
-    } else {
-        Vec::new()
-    };
-    let is_nocase = |pair: &[Token<'_>]| {
-        pair[0].is("COLLATE") && pair[1].name().is_some_and(|it| it.eq_ignore_ascii_case("NOCASE"))
-    };
-    if !has("CREATE INDEX") && tokens.windows(2).any(is_nocase) {
-        all.push(format!(
-            "NOCASE in a unique key of {table} becomes CASEFOLD, which ignores the case of all \
-             letters, not only A to Z. Use COLLATE CASEFOLD here and in queries"
-        ));
-    }
-    all
 }
 
 /// The field type for a SQL type. Names that have no type of their own go by SQLite's affinities.
@@ -203,6 +147,7 @@ impl Scratch<'_> {
                 "the default of {name} is not a supported constant. Pass the value in each INSERT"
             ))
         };
+        let is_decimal = crate::declared_text_type(&column.ty) == Some(TextType::Decimal);
         let mut default = None;
         if column.default.as_deref().is_some_and(is_now) {
             if ty != Type::DateTime {
@@ -212,7 +157,7 @@ impl Scratch<'_> {
             }
             default = Some(FieldDef::NOW);
         } else if let Some(text) = &column.default {
-            let value = self.constant(text)?.ok_or_else(not_constant)?;
+            let value = self.constant(text, is_decimal)?.ok_or_else(not_constant)?;
             let wrong = |why: String| misfit(&format!("the default of {name}"), &why);
             let converted = convert(self.dictionary, &ty, &value).map_err(wrong)?;
             if numeric::is_declared(&column.ty) {
@@ -274,21 +219,24 @@ impl Scratch<'_> {
     }
 
     /// The value of a default; none if it calls a function or reads the clock.
-    fn constant(&self, text: &str) -> Result<Option<SqlValue<'static>>, Error> {
+    fn constant(&self, text: &str, is_decimal: bool) -> Result<Option<SqlValue<'static>>, Error> {
         let is_constant = |token: Token<'_>| match token.kind {
-            Kind::Word => token.is_any(&["NULL", "TRUE", "FALSE", "X"]),
+            Kind::Word => token.is_any(&["NULL", "TRUE", "FALSE"]),
             kind => kind != Kind::Quoted,
         };
         if let [only] = Tokens::new(text).collect::<Vec<_>>()[..]
             && only.kind == Kind::Quoted
         {
-            return Ok(only.name().map(SqlValue::from));
+            return Ok(only.name().map(|name| name.into_owned().into()));
         }
         if !Tokens::new(text).all(is_constant) {
             return Ok(None);
         }
-        let (mut statement, _) =
-            self.catalog.compile(&format!("SELECT {text}")).map_err(|error| error.at(None))?;
+        let mut query = format!("SELECT {text}");
+        if is_decimal {
+            query = exact_constant(&Tree::parse(&query)?)?;
+        }
+        let (mut statement, _) = self.catalog.compile(&query).map_err(|error| error.at(None))?;
         statement.step()?;
         Ok(Some(statement.value(0).into_owned()))
     }

@@ -172,7 +172,7 @@ impl Session {
         if self.may_miss_commits()
             && !is_fresh
             && self.unchecked_snapshot(result.as_ref().err()).is_some()
-            && !self.writes_local_class(sql)
+            && !self.writes_local_class()
         {
             return Ok(Deferred::Unconfirmed(Unconfirmed(result.err())));
         }

@@ -6,29 +6,24 @@
 
 use std::time::Duration;
 
-use quorate::schema::{FieldDef, FieldId, Type};
+use quorate::schema::{FieldDef, FieldId, IndexForm, NewIndex, Type};
 use quorate::{Dictionary, EvolveError, Index, Isolation, SchemaChangeError, StorageState, Value};
 
 use crate::change::OwnedRow;
 use crate::convert::misfit;
-use crate::declared::{Scratch, check_words, field_type, warnings};
+use crate::declared::{Scratch, field_type};
 use crate::edit::{Edit, Step};
-use crate::expiry::{self, Rule};
+use crate::expiry;
 use crate::guard::{Definition, is_catalog};
 use crate::numeric::{self, Marks};
-use crate::shape::{self, Reader};
+use crate::syntax::constraints::{check_words, warnings};
+use crate::syntax::expiry::{self as clauses, Rule};
+use crate::syntax::{Token, Tree, indexes};
 use crate::tables::{Table, is_internal};
-use crate::tokens::Token;
 use crate::transaction::engine;
 use crate::typing::Ty;
 use crate::undo::{Made, with_row};
-use crate::{Column, Error, ErrorKind, Session, SqlValue, quote_name, to_value, using};
-
-/// The offset of the query of `CREATE TABLE ... AS`, behind that word.
-pub(crate) fn query_start(tokens: &[Token<'_>]) -> Option<usize> {
-    let word = tokens.iter().position(|token| token.depth == 0 && token.is("AS"))?;
-    Reader(tokens).take("CREATE TABLE").then(|| tokens[word].end())
-}
+use crate::{Column, Error, ErrorKind, Session, SqlValue, quote_name, to_value};
 
 /// True if `ALTER INDEX ... REBUILD` would let the index at this position end with the table's key.
 pub(crate) fn can_get_suffix(table: &Table, index: usize) -> bool {
@@ -56,20 +51,20 @@ fn key_name(table: &Table) -> Option<String> {
 
 impl Session {
     pub(crate) fn define(&mut self, sql: &str, values: &[SqlValue<'_>]) -> Result<(), Error> {
-        let tokens = shape::statement(sql)?;
+        let tree = Tree::parse(sql)?;
         // IF EXISTS, and the rows of CREATE TABLE AS, must go by the commits of other nodes too.
         if self.confirms_newer_schema()? {
             self.refresh()?;
         }
         let mut told = Vec::new();
-        let is_changed = match query_start(&tokens) {
+        let is_changed = match tree.query_of_new_table() {
             Some(start) => self.create_from_query(sql, start, values, &mut told)?,
-            None if Reader(&tokens).take("ALTER INDEX") => {
-                self.change_schema(|session, _| session.edit_of_rebuild(&tokens[2..]))?
+            None if let Some(index) = indexes::rebuilt(&tree)? => {
+                self.change_schema(|session, _| session.edit_of_rebuild(&index))?
             }
-            None => self.change_schema(|session, from| match expiry::alteration(&tokens)? {
+            None => self.change_schema(|session, from| match clauses::alteration(&tree)? {
                 Some((table, rules)) => session.edit_of_rules(&table, rules).map(Some),
-                None => session.edit_of(sql, &tokens, from, &mut told),
+                None => session.edit_of(&tree, from, &mut told),
             })?,
         };
         told.iter().filter(|_| is_changed).for_each(|warning| self.warn(warning));
@@ -158,20 +153,18 @@ impl Session {
 
     fn edit_of(
         &self,
-        sql: &str,
-        tokens: &[Token<'_>],
+        tree: &Tree<'_>,
         dictionary: &Dictionary,
         told: &mut Vec<String>,
     ) -> Result<Option<Edit>, Error> {
-        let (sql, rules) = expiry::split(sql, tokens)?;
-        let (sql, form) = using::split(sql, tokens)?;
-        let catalog = self.catalog_for(tokens)?;
+        let (sql, rules) = clauses::split(tree)?;
+        let (sql, form) = indexes::split(sql, tree)?;
+        let catalog = self.catalog_for(tree)?;
         let (mut statement, facts) =
             catalog.compile(&sql).map_err(|error| error.with_file(self.database()))?;
         // IF EXISTS and IF NOT EXISTS may leave nothing to do.
         let Some(definition) = facts.definition else {
-            let is_conditional =
-                !facts.defines_temporary && tokens.iter().any(|token| token.is("EXISTS"));
+            let is_conditional = !facts.defines_temporary && tree.has_word("EXISTS");
             let unknown = || Error::refused("this statement is not available");
             return if is_conditional { Ok(None) } else { Err(unknown()) };
         };
@@ -179,9 +172,9 @@ impl Session {
         {
             return Ok(None);
         }
-        check_words(tokens, self.wants_foreign_keys)?;
+        check_words(tree, self.wants_foreign_keys)?;
         if let Definition::AlterTable(name) = &definition {
-            expiry::check_drop(self.changeable(name)?, tokens)?;
+            expiry::check_drop(self.changeable(name)?, tree)?;
         }
         statement
             .step()
@@ -189,10 +182,10 @@ impl Session {
         let scratch = Scratch { catalog: &catalog, dictionary };
         let (class, step) = match definition {
             Definition::CreateTable(name) => {
-                let has_autoid = tokens.iter().any(|token| token.is("AUTOINCREMENT"));
+                let has_autoid = tree.has_word("AUTOINCREMENT");
                 let (class, mut marks) = (new_name(&name)?, Marks::new(None));
                 let (fields, indexes) = scratch.members(&name, has_autoid, &mut marks)?;
-                *told = [warnings(tokens, &name), marks.warnings(&name)].concat();
+                *told = [warnings(tree, &name), marks.warnings(&name)].concat();
                 let rules = expiry::with_fields(rules, |name| {
                     fields.iter().map(|field| &field.name).find(|it| it.eq_ignore_ascii_case(name))
                 })?;
@@ -204,8 +197,8 @@ impl Session {
             Definition::AlterTable(name) => {
                 let table = self.changeable(&name)?;
                 let mut marks = Marks::new(Some(table.class()));
-                let step = alteration(&scratch, table, tokens, &mut marks)?;
-                *told = [warnings(tokens, &name), marks.warnings(&name)].concat();
+                let step = alteration(&scratch, table, &tree.tokens, &mut marks)?;
+                *told = [warnings(tree, &name), marks.warnings(&name)].concat();
                 let Some(step) = step else { return Ok(None) };
                 (table.class().name.clone(), step)
             }
@@ -215,8 +208,8 @@ impl Session {
                     table.column(name).map_or(name, |at| &table.field(at).name).to_owned()
                 };
                 let index = scratch.index(&table.name, &index, field)?.with_form(form);
-                using::check_address(table, &index, form)?;
-                *told = warnings(tokens, &table.name);
+                check_address(table, &index, form)?;
+                *told = warnings(tree, &table.name);
                 (table.class().name.clone(), Step::AddIndex { index, suffix: key_name(table) })
             }
             Definition::DropIndex { table, index } => {
@@ -230,16 +223,9 @@ impl Session {
         Ok(Some(Edit { class, step }))
     }
 
-    /// `tokens` are those behind `ALTER INDEX`.
-    fn edit_of_rebuild(&mut self, tokens: &[Token<'_>]) -> Result<Option<Edit>, Error> {
-        let mut reader = Reader(tokens);
-        reader.take("main .");
-        let name = reader.name()?;
-        if !reader.take("REBUILD") || !reader.0.is_empty() {
-            return Err(reader.unexpected().with_note("write ALTER INDEX name REBUILD"));
-        }
+    fn edit_of_rebuild(&mut self, name: &str) -> Result<Option<Edit>, Error> {
         let found = self.tables.all.iter().find_map(|table| {
-            Some((table, table.indexes.iter().position(|it| it.name.eq_ignore_ascii_case(&name))?))
+            Some((table, table.indexes.iter().position(|it| it.name.eq_ignore_ascii_case(name))?))
         });
         let unknown = || Error::new(ErrorKind::Statement, format!("no such index: {name}"));
         let (table, at) = found.ok_or_else(unknown)?;
@@ -352,6 +338,22 @@ impl Session {
             return Err(error);
         }
         Err(error.with_note(&format!("the table {class} was created nevertheless")))
+    }
+}
+
+/// Refuses a prefix index on a signed address. The schema's own refusal names no types of SQL.
+fn check_address(table: &Table, index: &NewIndex, form: IndexForm) -> Result<(), Error> {
+    let ty = |part: &(String, bool)| table.column(&part.0).map(|at| &table.columns[at].ty);
+    match index.parts.iter().map(ty).collect::<Vec<_>>()[..] {
+        [Some(Type::Signed(_))]
+        | [.., Some(Type::Signed(_)), Some(Type::Signed(_) | Type::Unsigned(_))]
+            if form == IndexForm::Prefix =>
+        {
+            let message = "a prefix index must end with TEXT, a BLOB, or an address and its prefix \
+                           length. Declare an address as UINT4 or BLOB, not INTEGER";
+            Err(Error::new(ErrorKind::Statement, message))
+        }
+        _ => Ok(()),
     }
 }
 

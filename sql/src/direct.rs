@@ -19,12 +19,13 @@ use crate::change::OwnedRow;
 use crate::context::Context;
 use crate::convert::{integer, read};
 use crate::rowid::LastRow;
-use crate::shape::OnViolation;
+use crate::syntax::OnViolation;
 use crate::tables::Table;
 use crate::write::{Target, Writing};
 use crate::{Error, Session, SqlValue, numeric};
 pub(crate) use query::Running;
 use query::{Query, Run};
+pub(crate) use recognise::Recogniser;
 
 /// The engine's sums saturate in silence. Within these bounds that would take 2^30 additions
 /// between a snapshot and its commit.

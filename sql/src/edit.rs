@@ -3,8 +3,8 @@
 use quorate::Dictionary;
 use quorate::schema::{FieldDef, NewIndex};
 
-use crate::expiry::Rule;
 use crate::numeric::Marked;
+use crate::syntax::expiry::Rule;
 use crate::{Error, ErrorKind};
 
 type Rules = Vec<Rule>;

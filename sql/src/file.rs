@@ -6,8 +6,8 @@
 //! statement reads the classes from a snapshot of its own.
 
 use std::rc::Rc;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use quorate::{Access, Database, Isolation};
 use rusqlite::Connection;
@@ -15,14 +15,16 @@ use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
 
 use crate::change::OwnedRow;
 use crate::context::{Context, Open};
+use crate::decimal::Mode;
 use crate::error::internal;
 use crate::guard::{STEPS_PER_LOOK, VOLATILE, add_functions};
 use crate::memory::{self, Meter};
 use crate::plan::Planning;
-use crate::shape::{self, Reader};
-use crate::sqlite::{IS_VOLATILE, READS_VIEW, Statement};
+use crate::sqlite::{IS_VOLATILE, READS_VIEW, Statement, add_stored_function};
+use crate::syntax::{Body, Tree};
 use crate::tables::Tables;
 use crate::transaction::engine;
+use crate::typing::{Other, Surroundings, type_statement};
 use crate::{Column, Error, ErrorKind, Params, SqlValue, vtab};
 
 /// A connection to a file, which also reads the classes of a database.
@@ -36,7 +38,11 @@ pub struct FileSession {
     shows_classes: bool,
     /// SQLite would report an interrupt even behind a commit.
     is_committing: Arc<AtomicBool>,
+    view_reads: Reads,
 }
+
+/// The tables and columns that a statement reads in its views and triggers.
+type Reads = Arc<Mutex<Vec<(String, String)>>>;
 
 /// A compiled statement, which runs when its first row is asked for.
 pub struct FileStatement<'s> {
@@ -46,6 +52,7 @@ pub struct FileStatement<'s> {
     counts_rows: bool,
     /// The rows of a write, which must be complete before anybody sees them.
     gathered: Option<std::vec::IntoIter<OwnedRow>>,
+    warnings: Vec<String>,
 }
 
 /// Ends the snapshot of the classes when it is dropped.
@@ -64,14 +71,23 @@ impl FileSession {
         // A column of the file may have any collation, and hold any value.
         context.has_collate.set(true);
         context.has_numeric_text.set(true);
+        add_stored_function(&connection, &context).map_err(internal)?;
+        let view_reads = Reads::default();
         Ok(FileSession {
-            modules: configure(&connection, &is_committing, is_interrupted).map_err(internal)?,
+            modules: configure(
+                &connection,
+                &is_committing,
+                Arc::clone(&view_reads),
+                is_interrupted,
+            )
+            .map_err(internal)?,
             connection: Rc::new(connection),
             context,
             database: database.clone(),
             tables: Tables::default(),
             shows_classes: false,
             is_committing,
+            view_reads,
         })
     }
 
@@ -83,13 +99,13 @@ impl FileSession {
     /// Compiles one statement.
     pub fn prepare(&mut self, sql: &str) -> Result<FileStatement<'_>, Error> {
         self.context.interrupt.clear();
-        let tokens = shape::statement(sql)?;
-        let starts = |words: &str| Reader(&tokens).take(words);
+        let tree = Tree::parse(sql)?;
+        let starts = |words: &str| tree.starts_with(words);
         // Scripts drop each table before they create it, and a class may have the same name.
         self.begin(!starts("DROP TABLE IF EXISTS") && !starts("DROP VIEW IF EXISTS"))?;
         let snapshot = Snapshot(self);
         self.is_committing.store(false, Ordering::Relaxed);
-        let mut planning = Planning::new(&tokens);
+        let mut planning = Planning::new(&tree);
         planning.has_or = true; // perhaps in a view
         self.context.planning.replace(planning);
         self.context.is_planned.set(false);
@@ -103,15 +119,66 @@ impl FileSession {
             compiled = Statement::new(&self.connection, sql);
         } else if !starts("CREATE VIEW") && !starts("CREATE TRIGGER") {
             // The file keeps the text of those two, so they are never rewritten.
-            compiled = compiled.and_then(|statement| statement.with_guarded_joins(sql));
+            compiled = compiled.and_then(|statement| statement.guarded(sql, false));
         }
-        let statement = compiled.map_err(|error| self.explained(error))?;
+        let mut statement = compiled.map_err(|error| self.explained(error))?;
         Params::from(()).in_order(&statement.parameter_names())?;
+        let mut warnings = Vec::from_iter(self.warning_of_views());
+        if self.context.is_planned.get() && !matches!(tree.body, Body::Other) {
+            statement = self.made_exact(&tree, statement, &mut warnings)?;
+        }
         self.context.pause();
         let writes = !statement.is_read_only() && !starts("EXPLAIN");
         let counts_rows =
             writes && ["INSERT", "REPLACE", "UPDATE", "DELETE", "WITH"].into_iter().any(starts);
-        Ok(FileStatement { statement, snapshot, writes, counts_rows, gathered: None })
+        Ok(FileStatement { statement, snapshot, writes, counts_rows, gathered: None, warnings })
+    }
+
+    /// The statement with the edits for its decimals. A column of the file may hold any value, so
+    /// nothing is refused.
+    fn made_exact(
+        &self,
+        tree: &Tree<'_>,
+        statement: Statement,
+        warnings: &mut Vec<String>,
+    ) -> Result<Statement, Error> {
+        const FIND: &str =
+            "SELECT 1 FROM pragma_table_list(?1) WHERE ?2 IS NULL OR schema = ?2 COLLATE NOCASE";
+        let other = |schema: Option<&str>, name: &str| {
+            self.tables.find_read(name)?;
+            self.connection.query_row(FIND, (name, schema), |_| Ok(Other::Table(None))).ok()
+        };
+        let interrupt = &self.context.interrupt;
+        let around =
+            Surroundings { tables: &self.tables, other: &other, interrupt, mode: Mode::Lenient };
+        let typed = type_statement(tree, around, &[])?;
+        if !typed.has_decimals {
+            return Ok(statement);
+        }
+        warnings.extend(typed.refusal.iter().map(Error::to_string));
+        warnings.extend_from_slice(&typed.warnings);
+        match statement.edited(&typed.edits.apply()) {
+            Err(error) if error.kind() == ErrorKind::Statement => {
+                warnings.push(typed.if_unedited().to_owned());
+                Ok(statement)
+            }
+            edited => edited,
+        }
+    }
+
+    /// The file keeps the text of a view or trigger as it was written.
+    fn warning_of_views(&self) -> Option<String> {
+        let reads =
+            std::mem::take(&mut *self.view_reads.lock().unwrap_or_else(PoisonError::into_inner));
+        let (table, column) = reads.into_iter().find(|(table, column)| {
+            self.tables
+                .find(table)
+                .is_some_and(|it| it.column(column).is_some_and(|at| it.columns[at].is_decimal()))
+        })?;
+        Some(format!(
+            "a view or trigger reads {table}.{column}, so calculations with that decimal are rounded \
+             to about 15 digits. Read the class itself"
+        ))
     }
 
     /// Takes a snapshot, and declares the classes of its schema.
@@ -132,6 +199,7 @@ impl FileSession {
             // Views remember the columns of their tables until SQLite reads its schema again.
             self.connection.execute_batch("PRAGMA writable_schema = RESET").map_err(internal)?;
             self.tables = Tables::new(&self.database, self.database.dictionary());
+            self.context.tables.replace(self.tables.by_exact_name());
         }
     }
 
@@ -166,6 +234,7 @@ impl FileSession {
 fn configure(
     connection: &Connection,
     is_committing: &Arc<AtomicBool>,
+    view_reads: Reads,
     is_interrupted: fn() -> bool,
 ) -> rusqlite::Result<Vec<String>> {
     add_functions(connection)?;
@@ -179,7 +248,7 @@ fn configure(
     }))?;
     let is_due = move || is_interrupted() && !read.load(Ordering::Relaxed);
     connection.progress_handler(STEPS_PER_LOOK, Some(is_due))?;
-    connection.authorizer(Some(|context: AuthContext<'_>| {
+    connection.authorizer(Some(move |context: AuthContext<'_>| {
         if let AuthAction::Function { function_name } = context.action
             && VOLATILE.contains(&function_name)
         {
@@ -187,6 +256,10 @@ fn configure(
         }
         if context.accessor.is_some() {
             READS_VIEW.set(true);
+            if let AuthAction::Read { table_name, column_name } = context.action {
+                let mut reads = view_reads.lock().unwrap_or_else(PoisonError::into_inner);
+                reads.push((table_name.to_owned(), column_name.to_owned()));
+            }
         }
         Authorization::Allow
     }))?;
@@ -197,6 +270,11 @@ impl FileStatement<'_> {
     /// True if it may change a file or a temporary table.
     pub fn writes(&self) -> bool {
         self.writes
+    }
+
+    /// What it does other than it says.
+    pub fn warnings(&self) -> &[String] {
+        &self.warnings
     }
 
     /// The columns. They are sure only after the first call of [`FileStatement::next_row`], which

@@ -9,7 +9,7 @@ use crate::context::Open;
 use crate::prepare::{Action, Cache};
 use crate::rowid::{LastRow, unless_refused};
 use crate::session::Done;
-use crate::shape::OnViolation;
+use crate::syntax::OnViolation;
 use crate::transaction::Explicit;
 use crate::{Error, ErrorKind, Params, Rows, Session};
 

@@ -10,8 +10,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use quorate::{CommitError, DatabaseParams};
 
-use crate::shape::OnViolation;
 use crate::sqlite::Argument;
+use crate::syntax::OnViolation;
 use crate::transaction::engine;
 use crate::write::{Target, Writing};
 use crate::{Error, ErrorKind, SqlValue, allowance, status};

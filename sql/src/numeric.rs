@@ -29,6 +29,8 @@ pub(crate) struct Marks {
     pub(crate) fields: Marked,
     /// The columns that get none, and so are plain `REAL` ones.
     left_out: Vec<String>,
+    /// The columns whose type only looks like that of a `uuid` or `decimal`, each with that type.
+    look_alike: Vec<(String, TextType)>,
 }
 
 impl Marks {
@@ -40,7 +42,7 @@ impl Marks {
             Some(class) if class.keeps("") => MARKS_MAX.saturating_sub(class.events.len()),
             Some(_) => 0,
         };
-        Marks { room, fields: Vec::new(), left_out: Vec::new() }
+        Marks { room, fields: Vec::new(), left_out: Vec::new(), look_alike: Vec::new() }
     }
 
     pub(crate) fn add(&mut self, field: &str) {
@@ -54,6 +56,10 @@ impl Marks {
     pub(crate) fn add_text_type(&mut self, field: &str, declared: &str) {
         let text_type = crate::declared_text_type(declared);
         self.fields.extend(text_type.map(|it| (field.to_owned(), Some(it))));
+        // Released versions made plain text of `DECIMAL_TEXT(10,2)`, and programs may store any.
+        let name = declared.split(['(', ' ']).next().filter(|_| text_type.is_none());
+        self.look_alike
+            .extend(name.and_then(crate::declared_text_type).map(|it| (field.to_owned(), it)));
     }
 
     pub(crate) fn warnings(&self, table: &str) -> Vec<String> {
@@ -63,7 +69,14 @@ impl Marks {
                  digits. Declare it INTEGER or TEXT if they must be exact"
             )
         };
-        self.left_out.iter().map(warning).collect()
+        let is_text = |(column, text_type): &(String, TextType)| {
+            let name = crate::tables::text_type_name(*text_type);
+            format!(
+                "{table}.{column} becomes plain TEXT, which is neither checked nor compared by value, \
+                 because its type has a size. Declare it {name} alone"
+            )
+        };
+        self.left_out.iter().map(warning).chain(self.look_alike.iter().map(is_text)).collect()
     }
 }
 

@@ -9,7 +9,7 @@ use crate::confined::only_in_copy;
 use crate::memory::{self, LIMIT_MIN_BYTES};
 use crate::prepare::{Action, Prepared};
 use crate::session::Done;
-use crate::tokens::Token;
+use crate::syntax::{Setting, Tree};
 use crate::{
     Allowance, Column, Error, ErrorKind, FRESHNESS_WORDS, Session, SqlValue, StatementKind,
 };
@@ -51,34 +51,27 @@ fn tuning(name: &str, value: &str) -> Option<Pragma> {
 }
 
 /// None for any other statement.
-pub(crate) fn compile(tokens: &[Token<'_>]) -> Result<Option<Prepared>, Error> {
-    let (name, rest) = match tokens {
-        [verb, _, dot, name, rest @ ..] if verb.is("PRAGMA") && dot.is(".") => (name, rest),
-        [verb, name, rest @ ..] if verb.is("PRAGMA") => (name, rest),
-        _ => return Ok(None),
-    };
-    let name = name.name().unwrap_or_default().to_lowercase();
-    let parts = rest.iter().filter(|token| !token.is_any(&["=", "(", ")"]));
-    let value: String = parts.map(|token| token.name().unwrap_or(token.text.into())).collect();
+pub(crate) fn compile(tree: &Tree<'_>) -> Result<Option<Prepared>, Error> {
+    let Some(Setting { name, value, offset }) = tree.pragma() else { return Ok(None) };
     let wrong = |form: &str| {
         let message = format!("PRAGMA {name} must be {form}");
-        Error::new(ErrorKind::Statement, message).at(rest.first().map(|token| token.start))
+        Error::new(ErrorKind::Statement, message).at(offset)
     };
-    let pragma = match (name.as_str(), value.to_lowercase().as_str()) {
-        ("foreign_keys", _) if rest.is_empty() => Pragma::ForeignKeys(None),
+    let pragma = match (name.as_str(), value.as_str()) {
+        ("foreign_keys", _) if offset.is_none() => Pragma::ForeignKeys(None),
         ("foreign_keys", "on" | "yes" | "true") => Pragma::ForeignKeys(Some(true)),
         ("foreign_keys", "off" | "no" | "false") => Pragma::ForeignKeys(Some(false)),
         ("foreign_keys", number) => {
             Pragma::ForeignKeys(Some(number.parse::<u64>().map_err(|_| wrong("ON or OFF"))? != 0))
         }
-        ("memory_limit", _) if rest.is_empty() => Pragma::MemoryLimit(None),
+        ("memory_limit", _) if offset.is_none() => Pragma::MemoryLimit(None),
         ("memory_limit", number) => {
             let bytes = number.parse::<i64>().ok().and_then(|bytes| u64::try_from(bytes).ok());
             let bytes = bytes.filter(|bytes| *bytes == 0 || *bytes >= LIMIT_MIN_BYTES);
             let form = format!("at least {LIMIT_MIN_BYTES} bytes, or 0 for the default");
             Pragma::MemoryLimit(Some(bytes.ok_or_else(|| wrong(&form))?))
         }
-        ("freshness", _) if rest.is_empty() => Pragma::Freshness,
+        ("freshness", _) if offset.is_none() => Pragma::Freshness,
         ("freshness", "default") => Pragma::SetFreshness(None),
         ("freshness", value) => match FRESHNESS_WORDS.iter().find(|(word, _)| *word == value) {
             Some((_, freshness)) => Pragma::SetFreshness(Some(*freshness)),

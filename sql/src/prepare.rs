@@ -4,23 +4,18 @@ use std::rc::Rc;
 
 use foldhash::HashMap;
 use quorate::forks::floats::with_standard_floats;
-use quorate::schema::Type;
 
 use crate::change::Change;
-use crate::define::query_start;
 use crate::guard::{Facts, is_catalog};
 use crate::plan::{Assumptions, Planning, WideColumns};
 use crate::pragmas::{self, Pragma};
-use crate::shape::{self, Control, Reader, hazards};
 use crate::sqlite::Statement;
-use crate::tokens::Token;
+use crate::syntax::{self, Body, Control, Tree, Verb};
 use crate::{Column, Error, Session, expiry};
 
 /// The statements that a session keeps compiled, and the bytes of their texts.
 const CACHED_STATEMENTS: usize = 256;
 const CACHED_BYTES: usize = 4 << 20;
-
-pub(crate) const ROWID: [&str; 3] = ["rowid", "oid", "_rowid_"];
 
 /// The sorts of statements.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,6 +51,12 @@ pub struct Description {
     /// decimal as its digits. True if the parameter is a bound of plain text.
     #[doc(hidden)]
     pub as_text: Vec<(usize, bool)>,
+    /// Those among them for which a driver must pass the number too, in [`Params::WithNumbers`].
+    /// True if the statement uses the number itself, and not only its text.
+    ///
+    /// [`Params::WithNumbers`]: crate::Params::WithNumbers
+    #[doc(hidden)]
+    pub mixed: Vec<(usize, bool)>,
 }
 
 pub(crate) struct Prepared {
@@ -67,6 +68,10 @@ pub(crate) struct Prepared {
     pub(crate) doubted: Vec<(usize, crate::typing::Doubt)>,
     /// The positions of the parameters that are only compared with columns of text.
     pub(crate) texts: Vec<usize>,
+    /// The positions of the parameters that it was compiled to take as decimals with a number.
+    pub(crate) decimals: Vec<usize>,
+    /// The parameters that it has for those, behind the user's.
+    pub(crate) slots: Vec<(usize, crate::typing::Slot)>,
     pub(crate) kept: crate::driver::Kept,
     pub(crate) has_collate: bool,
     pub(crate) has_numeric_text: bool,
@@ -165,6 +170,7 @@ impl Prepared {
             queries_its_table: false,
             compared: Vec::new(),
             as_text: Vec::new(),
+            mixed: Vec::new(),
         };
         Prepared {
             description,
@@ -172,6 +178,8 @@ impl Prepared {
             types: Vec::new(),
             doubted: Vec::new(),
             texts: Vec::new(),
+            decimals: Vec::new(),
+            slots: Vec::new(),
             kept: crate::driver::Kept::default(),
             has_collate: false,
             has_numeric_text: false,
@@ -183,45 +191,46 @@ impl Prepared {
 }
 
 impl Session {
-    pub(crate) fn compile(&mut self, sql: &str) -> Result<Prepared, Error> {
-        let prepared = self.compile_and_plan(sql);
+    pub(crate) fn compile(&mut self, sql: &str, decimals: &[usize]) -> Result<Prepared, Error> {
+        let prepared = self.compile_and_plan(sql, decimals, false);
         // The planner may have resumed the transaction, and perhaps no statement follows.
         self.context.pause();
         prepared
     }
 
-    pub(crate) fn compile_and_plan(&mut self, sql: &str) -> Result<Prepared, Error> {
-        let tokens = shape::statement(sql)?;
+    /// `decimals` as in [`Prepared::decimals`]. `is_running` if the statement has its transaction.
+    pub(crate) fn compile_and_plan(
+        &mut self,
+        sql: &str,
+        decimals: &[usize],
+        is_running: bool,
+    ) -> Result<Prepared, Error> {
+        let tree = Tree::parse(sql)?;
         with_standard_floats(|| {
-            let prepared = self.compile_verbatim(sql, &tokens)?;
-            if matches!(prepared.action, Action::Describe(_)) {
-                Ok(prepared)
-            } else {
-                self.with_types(sql, &tokens, prepared)
+            let prepared = self.compile_verbatim(&tree)?;
+            match prepared.action {
+                Action::Read(_) | Action::Change(_) | Action::Temporary { .. } | Action::Define => {
+                    self.with_types(&tree, prepared, decimals, is_running)
+                }
+                _ => Ok(prepared),
             }
         })
     }
 
-    pub(crate) fn compile_verbatim(
-        &mut self,
-        sql: &str,
-        tokens: &[Token<'_>],
-    ) -> Result<Prepared, Error> {
-        let has_collate = hazards::may_collate_lists(tokens);
+    pub(crate) fn compile_verbatim(&mut self, tree: &Tree<'_>) -> Result<Prepared, Error> {
+        let has_collate = tree.may_collate_lists();
         self.context.has_collate.set(has_collate);
-        let is_rowid = |name: String| ROWID.iter().any(|rowid| rowid.eq_ignore_ascii_case(&name));
-        let mut planning = Planning::new(tokens);
+        let mut planning = Planning::new(tree);
         planning.has_or |= self.has_temporary; // in a view
-        planning.lacks_rowid =
-            !self.has_temporary && !tokens.iter().filter_map(Token::name).any(is_rowid);
+        planning.lacks_rowid &= !self.has_temporary;
         self.context.planning.replace(planning);
-        let mut prepared = self.compile_tokens(sql, tokens).map_err(|error| {
+        let mut prepared = self.compile_tree(tree).map_err(|error| {
             // A table that could not be declared has the better message.
             self.context.failure.take().unwrap_or(error)
         })?;
         // The collation of an index of a class has no say in queries.
-        if tokens.first().is_some_and(|first| first.is("CREATE"))
-            && tokens.iter().any(|token| token.is("COLLATE"))
+        if tree.starts_with("CREATE")
+            && tree.has_word("COLLATE")
             && !matches!(prepared.action, Action::Define)
         {
             self.context.has_defined_collate.set(true);
@@ -232,33 +241,51 @@ impl Session {
         Ok(prepared)
     }
 
-    fn compile_tokens(&mut self, sql: &str, tokens: &[Token<'_>]) -> Result<Prepared, Error> {
-        let starts = |words: &str| Reader(tokens).take(words);
-        if let Some(control) = shape::control(tokens)? {
+    fn compile_tree(&mut self, tree: &Tree<'_>) -> Result<Prepared, Error> {
+        match &tree.body {
+            _ if tree.is_explain => self.compile_plain(tree, None),
+            Body::Query(_) => self.compile_plain(tree, None),
+            Body::Write(write) => match self.compile_change(tree, write)? {
+                Some(change) => Ok(change),
+                None => self.compile_plain(tree, Some(write.verb == Verb::Insert)),
+            },
+            // SQLite has the better message, and can write to a temporary table by itself.
+            Body::Mistake(token) => match self.main.compile(tree.sql)?.1.target {
+                Some(_) => Err(tree.syntax_error(*token)),
+                None => self.compile_plain(tree, Some(false)),
+            },
+            Body::Create { .. } | Body::Other => self.compile_command(tree),
+        }
+    }
+
+    /// Compiles what is neither a query nor a write.
+    fn compile_command(&mut self, tree: &Tree<'_>) -> Result<Prepared, Error> {
+        let starts = |words: &str| tree.starts_with(words);
+        if let Some(control) = tree.control()? {
             return Ok(Prepared::new(StatementKind::Transaction, Action::Control(control)));
         }
-        if starts("VACUUM") && tokens.len() > 1 {
+        if starts("VACUUM") && tree.tokens.len() > 1 {
             return Err(Error::refused(
                 "VACUUM with arguments is not available: SQL cannot access files. Make a backup of \
                  the database instead",
             ));
         }
-        if tokens.is_empty() || starts("VACUUM") || starts("REINDEX") {
+        if tree.tokens.is_empty() || starts("VACUUM") || starts("REINDEX") {
             return Ok(Prepared::new(StatementKind::Query, Action::Nothing));
         }
         if starts("ANALYZE") {
             return Ok(Prepared::new(StatementKind::Query, Action::Pragma(Pragma::Analyze)));
         }
-        if let Some(pragma) = pragmas::compile(tokens)? {
+        if let Some(pragma) = pragmas::compile(tree)? {
             return Ok(pragma);
         }
         if starts("CREATE") || starts("ALTER") || starts("DROP") {
             let is_temporary = starts("CREATE TEMP") || starts("CREATE TEMPORARY");
-            let (plain, rules) = expiry::split(sql, tokens)?;
-            if !is_temporary && !self.defines_temporary(plain, tokens)? {
+            let (plain, rules) = syntax::expiry::split(tree)?;
+            if !is_temporary && !self.defines_temporary(plain, tree)? {
                 let mut prepared = Prepared::new(StatementKind::Schema, Action::Define);
-                if let Some(start) = query_start(tokens) {
-                    let query = self.main.compile(&sql[start..]);
+                if let Some(start) = tree.query_of_new_table() {
+                    let query = self.main.compile(&tree.sql[start..]);
                     let (query, _) = query.map_err(|error| error.moved_by(start))?;
                     prepared.description.parameters = query.parameter_names();
                 }
@@ -268,47 +295,34 @@ impl Session {
                 return Err(expiry::temporary());
             }
             // SQLite reads its own schema for each definition, so the guard cannot tell this.
-            if tokens.iter().filter_map(Token::name).any(|name| is_catalog(&name)) {
+            if tree.names().any(|name| is_catalog(&name)) {
                 return Err(mixed_with_catalog());
             }
         }
-        let dml = shape::dml(tokens)?;
-        if let Some(dml) = &dml
-            && let Some(change) = self.compile_change(sql, tokens, dml)?
-        {
-            return Ok(change);
-        }
-        self.compile_plain(sql, tokens, dml.map(|dml| dml.is_insert))
+        self.compile_plain(tree, None)
     }
 
     /// Compiles a statement that SQLite runs as it is. `is_insert` is none unless it writes rows.
     fn compile_plain(
         &mut self,
-        sql: &str,
-        tokens: &[Token<'_>],
+        tree: &Tree<'_>,
         is_insert: Option<bool>,
     ) -> Result<Prepared, Error> {
-        let (mut statement, facts) = self.compile_noting_keys(sql)?;
-        let is_explain = Reader(tokens).take("EXPLAIN");
-        let is_read = is_explain || statement.is_read_only();
-        let describes = facts.describes && !facts.defines_temporary && !is_explain;
+        let (mut statement, facts) = self.compile_noting_keys(tree.sql)?;
+        let is_read = tree.is_explain || statement.is_read_only();
+        let describes = facts.describes && !facts.defines_temporary && !tree.is_explain;
         if describes {
             let reads_rows =
                 facts.reads.iter().any(|(table, _)| self.tables.find_read(table).is_some());
             if reads_rows || facts.uses_temporary || is_insert.is_some() {
                 return Err(mixed_with_catalog());
             }
-            statement = self.catalog()?.compile(sql)?.0;
+            statement = self.catalog()?.compile(tree.sql)?.0;
         }
         let (parameters, columns) = (statement.parameter_names(), self.columns_of(&statement));
         let (kind, action) = match is_insert {
             _ if describes => (StatementKind::Query, Action::Describe(statement)),
-            _ if is_read => {
-                let faster = self.ordered_by_twins(sql, tokens).or_else(|| self.counting(sql));
-                let faster = faster.or_else(|| self.taking_least(sql, tokens));
-                let faster = faster.or_else(|| self.with_implied_joins(sql, tokens, &facts));
-                (StatementKind::Query, Action::Read(faster.unwrap_or(statement)))
-            }
+            _ if is_read => (StatementKind::Query, Action::Read(statement)),
             Some(is_insert) => (StatementKind::Write, Action::Temporary { statement, is_insert }),
             None if facts.definition.is_some() => {
                 return Err(Error::refused("use CREATE TEMP to create a temporary object"));
@@ -317,64 +331,14 @@ impl Session {
         };
         let mut prepared = Prepared::new(kind, action);
         (prepared.description.parameters, prepared.description.columns) = (parameters, columns);
-        prepared.has_numeric_text = self.has_numeric_text(tokens, &facts);
+        // Only there can a column of numeric affinity hold text.
+        prepared.has_numeric_text = facts.uses_temporary;
         Ok(prepared)
     }
 
-    /// True if a temporary table or view may hide the class of this name.
-    pub(crate) fn is_hidden(&self, name: &str) -> bool {
-        const COUNT: &str = "SELECT count(*) FROM temp.sqlite_master WHERE name = ? COLLATE NOCASE";
-        let count = || self.main.trusted(|it| it.query_row(COUNT, [name], |row| row.get(0)));
-        self.has_temporary && !matches!(count(), Ok(0_i64))
-    }
-
-    /// The query with the engine's counts, if it counts all rows of a class.
-    fn counting(&self, sql: &str) -> Option<Statement> {
-        let text = shape::counts::replaced(sql, |name| {
-            Some(self.tables.find(name).filter(|_| !self.is_hidden(name))?.written_name.clone())
-        })?;
-        Some(self.main.compile(&text).ok()?.0)
-    }
-
-    /// The statement with a search for each `min` that SQLite would find by reading all rows.
-    pub(crate) fn taking_least(&self, sql: &str, tokens: &[Token<'_>]) -> Option<Statement> {
-        let text = shape::least::replaced(sql, tokens, |table, column| {
-            let Some(table) = self.tables.find(table).filter(|_| !self.is_hidden(table)) else {
-                return false;
-            };
-            let mut parts = table.indexes.iter().filter(|it| it.is_tree).flat_map(|it| &it.parts);
-            table.column(column).is_some_and(|at| {
-                table.columns[at].may_read_null() && parts.any(|part| part.0 == at)
-            })
-        })?;
-        Some(self.main.compile(&text).ok()?.0)
-    }
-
-    /// The query with the equalities that follow from those of its joins.
-    fn with_implied_joins(
-        &self,
-        sql: &str,
-        tokens: &[Token<'_>],
-        facts: &Facts,
-    ) -> Option<Statement> {
-        if facts.uses_temporary || facts.queries > 1 || !self.context.planning.borrow().has_join {
-            return None;
-        }
-        let is_integer = |(table, column): &(String, String)| {
-            let ty =
-                self.tables.find(table).and_then(|it| Some(&it.columns[it.column(column)?].ty));
-            matches!(ty, Some(Type::Signed(_) | Type::Unsigned(..8) | Type::Autoid))
-        };
-        let text = shape::transitive::completed(sql, tokens, |name| {
-            let mut namesakes = facts.reads.iter().filter(|it| it.1.eq_ignore_ascii_case(name));
-            namesakes.next().is_some_and(is_integer) && namesakes.all(is_integer)
-        })?;
-        Some(self.main.compile(&text).ok()?.0)
-    }
-
-    fn defines_temporary(&self, sql: &str, tokens: &[Token<'_>]) -> Result<bool, Error> {
+    fn defines_temporary(&self, sql: &str, tree: &Tree<'_>) -> Result<bool, Error> {
         // Errors come when the statement runs.
-        Ok(self.catalog_for(tokens)?.compile(sql).is_ok_and(|(_, facts)| facts.defines_temporary))
+        Ok(self.catalog_for(tree)?.compile(sql).is_ok_and(|(_, facts)| facts.defines_temporary))
     }
 
     pub(crate) fn columns_of(&self, statement: &Statement) -> Vec<Column> {
@@ -388,17 +352,6 @@ impl Session {
             let key = table.and_then(|table| Some(&table.columns[table.row_key?].name));
             key.is_some_and(|key| key == column || column == "ROWID")
         })
-    }
-
-    /// True if an inequality may have a column of numeric affinity that holds text.
-    pub(crate) fn has_numeric_text(&self, tokens: &[Token<'_>], facts: &Facts) -> bool {
-        let is_such = |(table, column): &(String, String)| {
-            let Some(table) = self.tables.find_read(table) else { return false };
-            let column = table.columns.iter().find(|known| known.name == *column);
-            column.is_some_and(|c| matches!(c.ty, Type::Date | Type::Time | Type::DateTime))
-        };
-        facts.uses_temporary
-            || facts.reads.iter().any(is_such) && hazards::may_order_columns(tokens)
     }
 }
 

@@ -5,6 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use quorate::forks::floats::with_standard_floats;
+use quorate::schema::compare_decimals;
 use quorate::{Access, Connection, Database, Freshness, Index, Isolation};
 use rusqlite::functions::FunctionFlags;
 
@@ -16,6 +17,7 @@ use crate::guard::Guarded;
 use crate::prepare::{Action, Cache, Prepared};
 use crate::tables::Tables;
 use crate::transaction::{Explicit, engine};
+use crate::typing::Slot;
 use crate::{
     Description, Error, ErrorKind, InterruptHandle, Params, Rows, SqlValue, StatementKind,
     TableInfo, memory, split, sqlite, vtab,
@@ -278,7 +280,7 @@ impl Session {
             let is_single = self.explicit.is_none();
             let may_be_stale = begins && !attempts.is_fresh && self.may_miss_commits();
             let mut result =
-                self.change(sql, &values, may_be_stale).map_err(|error| self.follow_sqlite(error));
+                self.change(&values, may_be_stale).map_err(|error| self.follow_sqlite(error));
             attempts.is_fresh |= matches!(result, Ok(None));
             if is_single {
                 result = self.judge(result, &mut attempts);
@@ -296,9 +298,17 @@ impl Session {
         sql: &str,
         params: Params<'p>,
     ) -> Result<Cow<'p, [SqlValue<'p>]>, Error> {
-        self.prepare(sql)?;
+        let numbers = if let Params::WithNumbers(_, numbers) = params { numbers } else { &[] };
+        match numbers.is_empty() {
+            true => self.prepare(sql)?,
+            false => self.prepare_for_decimals(sql, numbers)?,
+        }
         let prepared = self.cache.current();
         let mut values = params.in_order(&prepared.description.parameters)?;
+        for slot in &prepared.slots {
+            let value = self.value_of_slot(*slot, &values, numbers)?;
+            values.to_mut().push(value);
+        }
         for at in &prepared.texts {
             if let SqlValue::Integer(number) = values[*at] {
                 values.to_mut()[*at] = number.to_string().into();
@@ -369,23 +379,66 @@ impl Session {
     #[inline]
     fn prepare(&mut self, sql: &str) -> Result<(), Error> {
         self.refresh()?;
-        if !self.cache.select(sql) {
-            let _meter = self.context.meter_text(sql)?;
-            let compiled = match self.compile(sql) {
-                // Another node may have acknowledged the table or column that is missing here.
-                Err(error)
-                    if error.kind() == ErrorKind::Statement && self.confirms_newer_schema()? =>
-                {
-                    self.refresh()?;
-                    self.compile(sql)
-                }
-                compiled => compiled,
-            };
-            let mut prepared = compiled.map_err(|error| error.with_file(self.database()))?;
-            self.recognise(sql, &mut prepared, None);
-            self.cache.insert(sql, prepared);
-        }
+        if self.cache.select(sql) { Ok(()) } else { self.compile_into_cache(sql, sql, &[]) }
+    }
+
+    /// The same for the form of the statement that has slots for these decimals.
+    #[cold]
+    fn prepare_for_decimals(
+        &mut self,
+        sql: &str,
+        numbers: &[(usize, SqlValue<'_>)],
+    ) -> Result<(), Error> {
+        self.refresh()?;
+        let decimals: Vec<usize> = numbers.iter().map(|number| number.0).collect();
+        // No statement has a NUL.
+        let key = format!("{sql}\0{decimals:?}");
+        if self.cache.select(&key) { Ok(()) } else { self.compile_into_cache(&key, sql, &decimals) }
+    }
+
+    fn compile_into_cache(
+        &mut self,
+        key: &str,
+        sql: &str,
+        decimals: &[usize],
+    ) -> Result<(), Error> {
+        let _meter = self.context.meter_text(sql)?;
+        let compiled = match self.compile(sql, decimals) {
+            // Another node may have acknowledged the table or column that is missing here.
+            Err(error)
+                if error.kind() == ErrorKind::Statement && self.confirms_newer_schema()? =>
+            {
+                self.refresh()?;
+                self.compile(sql, decimals)
+            }
+            compiled => compiled,
+        };
+        let prepared = compiled.map_err(|error| error.with_file(self.database()))?;
+        self.cache.insert(key, prepared);
         Ok(())
+    }
+
+    #[cold]
+    fn value_of_slot(
+        &self,
+        (parameter, slot): (usize, Slot),
+        values: &[SqlValue<'_>],
+        numbers: &[(usize, SqlValue<'_>)],
+    ) -> Result<SqlValue<'static>, Error> {
+        let digits = values[parameter].borrowed();
+        let found = numbers.binary_search_by_key(&parameter, |number| number.0);
+        let number = found.map_or(digits.borrowed(), |at| numbers[at].1.borrowed());
+        let old: Option<String> = match number {
+            _ if slot == Slot::Number => return Ok(number.into_owned()),
+            SqlValue::Integer(number) => Some(number.to_string()),
+            // Only SQLite knows the digits that it writes.
+            SqlValue::Real(number) => self
+                .main
+                .trusted(|it| it.query_row("SELECT CAST(? AS TEXT)", [number], |row| row.get(0)))?,
+            _ => None,
+        };
+        let is_same = |old: &String| matches!(&digits, SqlValue::Text(new) if compare_decimals(new, old).is_eq());
+        Ok(old.filter(is_same).map_or_else(|| digits.clone().into_owned(), SqlValue::from))
     }
 
     /// Follows a change of the schema, made here or on another node. An open transaction keeps the
@@ -421,14 +474,7 @@ impl Session {
         vtab::declare(&self.main.connection, &self.context, &tables)?;
         // Views remember the columns of their tables until SQLite reads its schema again.
         self.main.run("PRAGMA writable_schema = RESET")?;
-        self.context.tables.replace(
-            tables
-                .all
-                .iter()
-                .chain(&tables.functions)
-                .map(|it| (it.name.clone(), Rc::clone(it)))
-                .collect(),
-        );
+        self.context.tables.replace(tables.by_exact_name());
         self.tables = tables;
         Ok(())
     }

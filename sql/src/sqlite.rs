@@ -4,6 +4,9 @@
 //! could keep neither in a cache with facts of its own. Connections are rusqlite's.
 #![allow(unsafe_code)] // calls to a C library
 
+mod right_joins;
+mod row_values;
+
 use std::borrow::Cow;
 use std::cell::Cell;
 use std::ffi::{CStr, c_char, c_int, c_void};
@@ -18,8 +21,8 @@ use rusqlite::{Connection, ffi};
 
 use crate::calendar::compare_instant_bytes;
 use crate::context::Context;
-use crate::shape::{right_joins, row_values};
-use crate::typing::{STORED, stored};
+use crate::syntax::{Edits, Tree, may_need_guards};
+use crate::tables::{STORED, stored};
 use crate::vtab::hidden::plain_type;
 use crate::vtab::items;
 use crate::{Error, ErrorKind, Session, SqlValue};
@@ -64,18 +67,22 @@ impl Owned {
     }
 }
 
-/// Replaces SQLite's `last_insert_rowid()`, which knows nothing of classes, and adds [`STORED`].
-pub(crate) fn add_session_functions(
-    connection: &rusqlite::Connection,
+pub(crate) fn add_stored_function(
+    connection: &Connection,
     context: &Rc<Context>,
 ) -> rusqlite::Result<()> {
     let (owned, pure) = (Owned(Rc::clone(context)), FunctionFlags::SQLITE_DETERMINISTIC);
-    connection.create_scalar_function(
-        STORED,
-        3,
-        pure | FunctionFlags::SQLITE_UTF8,
-        move |call| Ok(owned.stored(call).map_or(ToSqlOutput::Arg(0), ToSqlOutput::Owned)),
-    )?;
+    connection.create_scalar_function(STORED, 3, pure | FunctionFlags::SQLITE_UTF8, move |call| {
+        Ok(owned.stored(call).map_or(ToSqlOutput::Arg(0), ToSqlOutput::Owned))
+    })
+}
+
+/// Replaces SQLite's `last_insert_rowid()`, which knows nothing of classes, and adds [`STORED`].
+pub(crate) fn add_session_functions(
+    connection: &Connection,
+    context: &Rc<Context>,
+) -> rusqlite::Result<()> {
+    add_stored_function(connection, context)?;
     let (owned, flags) = (Owned(Rc::clone(context)), FunctionFlags::SQLITE_UTF8);
     connection
         .create_scalar_function("last_insert_rowid", 0, flags, move |_| owned.last_insert_rowid())
@@ -160,27 +167,46 @@ impl Statement {
         FEARS_ROW_VALUES.set(false);
         IS_VOLATILE.set(false);
         HAS_MATCH.set(false);
-        let statement = Statement::compile(connection, sql)?;
-        let Some(text) = row_values::hidden(sql, FEARS_ROW_VALUES.get(), HAS_MATCH.get()) else {
-            return statement.with_guarded_joins(sql);
-        };
-        statement.rewritten(&text)?.with_guarded_joins(&text)
+        Statement::compile(connection, sql)?.guarded(sql, true)
     }
 
-    /// Applies [`right_joins`] to a statement that was just compiled from `sql`.
-    pub(crate) fn with_guarded_joins(self, sql: &str) -> Result<Statement, Error> {
-        let Some(text) = right_joins::guarded(sql, READS_VIEW.get()) else { return Ok(self) };
-        match self.rewritten(&text) {
+    /// Applies [`right_joins`] to a statement that was just compiled from `sql`, and also
+    /// [`row_values`] if it `may_read_classes`.
+    pub(crate) fn guarded(mut self, sql: &str, may_read_classes: bool) -> Result<Statement, Error> {
+        if !may_need_guards(sql) {
+            return Ok(self);
+        }
+        let tree = Tree::parse(sql)?;
+        let mut edits = Edits::new(&tree);
+        let reads_view = READS_VIEW.get();
+        if may_read_classes {
+            row_values::hide(&tree, &mut edits, FEARS_ROW_VALUES.get(), HAS_MATCH.get());
+        }
+        let hidden = edits.len();
+        if hidden > 0 {
+            self = self.rewritten(&edits.apply())?;
+        }
+        right_joins::guard(&tree, &mut edits, reads_view);
+        match (edits.len() > hidden).then(|| self.rewritten(&edits.apply())) {
+            None => Ok(self),
             // `INDEXED BY` a partial index has no plan without the term.
-            Err(error) if error.kind() == ErrorKind::Statement => Ok(self),
-            result => result,
+            Some(Err(error)) if error.kind() == ErrorKind::Statement => Ok(self),
+            Some(result) => result,
         }
     }
 
-    /// Compiles an equivalent text, and keeps the names of the columns.
+    /// As [`Statement::new`] for an edited text of this statement, whose names the columns keep.
+    pub(crate) fn edited(&self, text: &str) -> Result<Statement, Error> {
+        self.lend_names(Statement::new(&self.connection, text))
+    }
+
+    /// The same for a text that has its guards.
     fn rewritten(&self, text: &str) -> Result<Statement, Error> {
-        let mut other =
-            Statement::compile(&self.connection, text).map_err(|error| error.at(None))?;
+        self.lend_names(Statement::compile(&self.connection, text))
+    }
+
+    fn lend_names(&self, other: Result<Statement, Error>) -> Result<Statement, Error> {
+        let mut other = other.map_err(|error| error.at(None))?;
         other.names = self.columns().into_iter().map(|column| column.name).collect();
         Ok(other)
     }

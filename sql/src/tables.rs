@@ -11,14 +11,15 @@ use quorate::schema::{ClassDef, ClassId, FieldDef, FieldId, IndexDef, IndexForm,
 use quorate::{Database, Dictionary, Lookup, Value};
 
 use crate::casefold::CASEFOLD;
-use crate::convert::{convert, declared_type, describe, form, integer_range};
+use crate::convert::{boolean_word, convert, declared_type, describe, form, integer_range};
 use crate::matching::{self, Matcher};
 use crate::plan::{Plan, Statistics};
 use crate::sqlite::{ResultColumn, Statement};
+use crate::syntax::indexes;
 use crate::vtab::hidden::marked_type;
 use crate::walk::spot::Spot;
 use crate::{
-    Column, Error, ErrorKind, SqlValue, expiry, json, nearest, numeric, quote_name, to_sql, using,
+    Column, Error, ErrorKind, SqlValue, expiry, json, nearest, numeric, quote_name, to_sql,
 };
 pub(crate) use derived::item_type;
 use derived::{Columns, Keys};
@@ -27,6 +28,10 @@ use derived::{Columns, Keys};
 pub(crate) const PRIMARY_KEY: &str = "primary_key";
 /// The start of the names of the indexes that `UNIQUE` makes in `CREATE TABLE`.
 pub(crate) const UNIQUE_PREFIX: &str = "unique_key_";
+
+/// Ends the type of a date or time in a virtual table. `DATE` alone has numeric affinity, by which
+/// SQLite would make a number of `'2030'`, and every number is less than any date.
+const NO_AFFINITY: &str = "_BLOB";
 
 /// The classes of the coordination tree. Only its procedures keep them consistent.
 const INTERNAL: &[&str] = &[
@@ -229,12 +234,19 @@ impl Tables {
             let table = self.find_read(&table).filter(|_| schema == "main" && is_class(&table))?;
             table.columns.iter().find(|known| known.name == column).map(|known| known.ty.clone())
         };
-        let column = |ResultColumn { name, declared_type, origin }| Column {
-            name,
-            declared_type,
-            field_type: origin.and_then(field_type),
+        let column = |ResultColumn { name, mut declared_type, origin }| {
+            let field_type = origin.and_then(field_type);
+            if let Some(ty) = field_type.as_ref().filter(|ty| is_temporal(ty)) {
+                declared_type = Some(crate::convert::declared_type(ty).into_owned());
+            }
+            Column { name, declared_type, field_type }
         };
         statement.columns().into_iter().map(column).collect()
+    }
+
+    /// The tables and functions for [`STORED`].
+    pub(crate) fn by_exact_name<M: FromIterator<(String, Rc<Table>)>>(&self) -> M {
+        self.all.iter().chain(&self.functions).map(|it| (it.name.clone(), Rc::clone(it))).collect()
     }
 
     /// A table or a table-valued function.
@@ -246,6 +258,28 @@ impl Tables {
     pub(crate) fn find(&self, name: &str) -> Option<&Rc<Table>> {
         self.by_name.get(&name.to_ascii_lowercase())
     }
+}
+
+/// The SQL function `(value, table, column)` for [`stored`]. It passes other values on.
+pub(crate) const STORED: &str = "quorate_stored";
+
+/// What a query would return after `value` was written to the column; none if a write refuses it.
+pub(crate) fn stored(
+    table: &Table,
+    column: &TableColumn,
+    value: &SqlValue<'_>,
+) -> Option<SqlValue<'static>> {
+    if let (Type::Boolean, SqlValue::Text(text)) = (&column.ty, value)
+        && let Some(truth) = boolean_word(text)
+    {
+        return Some(truth.into());
+    }
+    let value = column.convert(&table.dictionary, value).ok()?;
+    Some(to_sql(&table.dictionary, &column.ty, &value).into_owned())
+}
+
+pub(crate) fn is_temporal(ty: &Type) -> bool {
+    matches!(ty, Type::Date | Type::Time | Type::DateTime)
 }
 
 fn address(dictionary: &Dictionary) -> usize {
@@ -403,7 +437,10 @@ impl Table {
         let declare = |(at, column): (usize, &TableColumn)| {
             // SQLite's planner trusts NOT NULL, and NaN and a pending autoid read as NULL.
             let not_null = if column.may_read_null() { "" } else { " NOT NULL" };
-            let (name, ty) = (quote_name(&column.name), column.declared_type());
+            let (name, mut ty) = (quote_name(&column.name), column.declared_type());
+            if is_temporal(&column.ty) {
+                *ty.to_mut() += NO_AFFINITY;
+            }
             let ty =
                 if at < self.visible { ty } else { marked_type(&ty, column.collation()).into() };
             format!("{name} {ty}{not_null} COLLATE {}, ", column.collation())
@@ -440,7 +477,7 @@ impl Table {
             }
             // SQLite would refuse a second row without elements.
             let is_kept = dialect != Dialect::Portable || index.keys.elements.is_empty();
-            let using = using::clause(index.keys.form, dialect != Dialect::Own);
+            let using = indexes::clause(index.keys.form, dialect != Dialect::Own);
             let unique = if index.is_unique && is_kept { "UNIQUE " } else { "" };
             let index = quote_name(&index.name);
             statements.push(format!("CREATE {unique}INDEX {index} ON {name} {using}({parts})"));

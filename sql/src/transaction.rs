@@ -16,8 +16,8 @@ use quorate::{
 use crate::attempts::Attempts;
 use crate::context::{Open, Own};
 use crate::interrupt::Check;
-use crate::shape::Control;
 use crate::sqlite::Statement;
+use crate::syntax::Control;
 use crate::undo::Made;
 use crate::{Error, ErrorKind, Session, status, turns};
 

@@ -78,6 +78,10 @@ pub enum Params<'a> {
     /// Values for `:name`, `@name` and `$name`, with or without that first character. Names that
     /// the statement does not use are ignored.
     Named(&'a [(&'a str, SqlValue<'a>)]),
+    /// For a driver: the values, and by ascending position the number for each of them that is the
+    /// digits of a decimal and is [mixed](crate::Description::mixed).
+    #[doc(hidden)]
+    WithNumbers(&'a Params<'a>, &'a [(usize, SqlValue<'a>)]),
 }
 
 impl<'a> Params<'a> {
@@ -97,6 +101,7 @@ impl<'a> Params<'a> {
                 )));
             }
             Params::Named(named) => named,
+            Params::WithNumbers(values, _) => return values.in_order(names),
         };
         let find = |name: &Option<String>| {
             let Some(name) = name else {

@@ -11,8 +11,8 @@ use smallvec::SmallVec;
 use crate::context::Written;
 use crate::convert::{integer, misfit};
 use crate::rowid::{LastRow, Rowids};
-use crate::shape::OnViolation;
 use crate::sqlite::Argument;
+use crate::syntax::OnViolation;
 use crate::tables::{Table, TableIndex};
 use crate::{Error, ErrorKind, SqlValue};
 
@@ -41,6 +41,9 @@ pub(crate) struct Writing {
     /// The updates whose unique keys another row had, which the statement may still move away. None
     /// if the statement has its own rule for such a row.
     pub(crate) blocked: Option<Vec<Blocked>>,
+    /// The text that release 0.2 stored for a decimal parameter, by the digits that are stored now.
+    pub(crate) spellings: HashMap<String, String>,
+    pub(crate) warning: Option<String>,
 }
 
 /// The table that a statement writes to.
@@ -94,6 +97,7 @@ impl Writing {
     ) -> Result<(), Error> {
         let Target { table, transaction, rowids } = target;
         target.number(&mut values)?;
+        self.look_for_old_spelling(target, &values, None)?;
         if self.on_violation == OnViolation::Replace {
             target.make_room(&values, None)?;
         }
@@ -139,7 +143,7 @@ impl Writing {
         let Target { table, transaction, .. } = target;
         let handle = self.handle(target.table, rowid)?;
         let mut replaced = None;
-        if self.on_violation == OnViolation::Replace {
+        if self.on_violation == OnViolation::Replace || !self.spellings.is_empty() {
             // An earlier row may have replaced the record since SQLite has read it.
             let Some(record) = transaction.record(handle)? else { return Ok(()) };
             replaced = Some(record.view().values());
@@ -154,7 +158,10 @@ impl Writing {
             changes.push((table.field(at).name.as_str(), value));
         }
         if let Some(values) = replaced {
-            target.make_room(&values, Some(handle))?;
+            self.look_for_old_spelling(target, &values, Some(handle))?;
+            if self.on_violation == OnViolation::Replace {
+                target.make_room(&values, Some(handle))?;
+            }
         }
         let updated = transaction.update_fields(handle, &changes);
         if let (Err(quorate::Error::UniqueViolation { .. }), Some(blocked)) =
@@ -169,6 +176,40 @@ impl Writing {
             Some(()) => self.count(target, handle),
             None => Ok(()),
         }
+    }
+
+    /// Warns if another row than `own` has the same unique key, but for the spelling of a decimal.
+    #[inline]
+    fn look_for_old_spelling(
+        &mut self,
+        target: Target<'_>,
+        values: &[Value],
+        own: Option<Handle>,
+    ) -> Result<(), Error> {
+        if self.spellings.is_empty() {
+            return Ok(());
+        }
+        let old = |value: &Value| match value {
+            Value::Text(text) if let Some(old) = self.spellings.get(text) => old.as_str().into(),
+            other => other.clone(),
+        };
+        let respelled: Vec<Value> = values.iter().map(old).collect();
+        let table = target.table;
+        for index in &table.indexes {
+            let mut columns = index.parts.iter().map(|part| &table.columns[table.original(part.0)]);
+            if let Some(column) = columns
+                .find(|it| it.text_type.is_none() && values[it.field()] != respelled[it.field()])
+                && target.holders(index, &respelled)?.iter().any(|it| Some(*it) != own)
+            {
+                self.warning = Some(format!(
+                    "{}.{} now has two keys for one decimal, such as '9.5' and '9.50', because \
+                     release 0.2 stored another spelling. Merge those rows, or make the column a \
+                     decimal",
+                    table.name, column.name
+                ));
+            }
+        }
+        Ok(())
     }
 
     /// Makes the blocked updates together, at the end of the statement.

@@ -5,7 +5,7 @@ use quorate_sqlite::rusqlite::OpenFlags;
 use quorate_sqlite::{CLASSES, Error, Files};
 
 use super::console::Printer;
-use super::statement::{datum, failure};
+use super::statement::{datum, failure, warn};
 use crate::failure::Failure;
 use crate::source::Opened;
 use crate::statements::{Problem, Spelling};
@@ -52,6 +52,7 @@ impl OpenFile {
         let failed = |error| explained(&error, text);
         Error::take_last();
         let mut statement = self.session.prepare(text).map_err(failed)?;
+        statement.warnings().iter().for_each(|text| warn(text));
         if statement.writes() {
             opened.expect_writable()?;
         }

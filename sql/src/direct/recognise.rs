@@ -1,122 +1,67 @@
-//! Finds the statements that can run directly. SQLite has accepted the text, and any token that is
-//! not expected here leaves the statement to it.
+//! Finds the statements that can run directly. Any node that is not expected here leaves the
+//! statement to SQLite.
 
 mod conditions;
 mod select;
 
 use std::cell::RefCell;
-use std::collections::HashMap;
 use std::rc::Rc;
 
 use quorate::Transaction;
-use quorate::schema::Type;
 
 use super::query::{Aggregate, Comparison, Field, Output, Select};
 use super::{Direct, Key, PARTS_MAX, Set, Term, Work};
+use crate::SqlValue;
 use crate::convert::integer_range;
 use crate::plan::{Operator, Planning};
-use crate::prepare::{Action, Prepared, ROWID};
-use crate::shape::{self, OnViolation, Reader};
+use crate::syntax::{
+    self, Assignment, Body, ExprId, Kind, Members, Node, OnViolation, SourceId, Tree, Verb, Write,
+};
 use crate::tables::Table;
-use crate::tokens::{Kind, Token, parameter_numbers};
-use crate::{Session, SqlValue};
+use crate::typing::Bindings;
 
-/// Words that are no column unless they are quoted, even if a column has that name.
-const KEYWORDS: &[&str] =
-    &["NULL", "NOT", "ALL", "DISTINCT", "CURRENT_DATE", "CURRENT_TIME", "CURRENT_TIMESTAMP"];
-/// A longer statement is not read a second time.
+/// The direct path keeps a copy of each literal, and is of no use for such long lists.
 const TEXT_BYTES_MAX: usize = 16 << 10;
 
-/// What all parts of a statement share.
-struct Whole<'t> {
-    session: &'t Session,
-    /// The number of the parameter that starts at an offset.
-    numbers: HashMap<usize, usize>,
-    transaction: Option<&'t Transaction<'t>>,
-    planning: RefCell<Planning>,
+/// A statement, and the transaction in which its statistics are read.
+#[derive(Clone, Copy)]
+pub(crate) struct Recogniser<'t> {
+    pub(crate) tree: &'t Tree<'t>,
+    pub(crate) bindings: &'t Bindings,
+    pub(crate) transaction: Option<&'t Transaction<'t>>,
+    pub(crate) planning: &'t RefCell<Planning>,
 }
 
-struct Parser<'t> {
-    whole: &'t Whole<'t>,
-    reader: Reader<'t>,
+/// Reads the expressions on one table.
+struct OnTable<'t> {
+    whole: Recogniser<'t>,
+    tree: &'t Tree<'t>,
     table: &'t Rc<Table>,
-    /// The table's name or alias.
-    qualifier: &'t Token<'t>,
+    source: SourceId,
 }
 
-impl Session {
-    /// Gives a statement its direct form, if it has one. Statistics are read in `transaction`.
-    pub(crate) fn recognise(
-        &self,
-        sql: &str,
-        prepared: &mut Prepared,
-        transaction: Option<&Transaction<'_>>,
-    ) {
-        if !matches!(prepared.action, Action::Change(_) | Action::Read(_))
-            || sql.len() > TEXT_BYTES_MAX
-        {
-            return;
-        }
-        let Ok(tokens) = shape::statement(sql) else { return };
-        let Ok((names, numbers)) = parameter_numbers(&tokens) else { return };
-        if names.len() != prepared.description.parameters.len() {
-            return;
-        }
-        let whole = Whole { session: self, numbers, transaction, planning: RefCell::default() };
-        prepared.kept.direct = whole.direct(&tokens);
-        if prepared.kept.direct.is_some() {
-            prepared.assumptions.extend(whole.planning.take().assumptions);
+impl<'t> Recogniser<'t> {
+    /// The direct form of the statement, if it has one.
+    pub(crate) fn direct(self) -> Option<Direct> {
+        let tree = self.tree;
+        match &tree.body {
+            _ if tree.is_explain || tree.is_partial || tree.sql.len() > TEXT_BYTES_MAX => None,
+            Body::Query(query) => {
+                let select = self.query(*query)?;
+                let table = Rc::clone(&select.table);
+                let work = match by_key(&select) {
+                    Some(work) => work,
+                    None => Work::Query(select.plan(self.transaction, self.planning)?),
+                };
+                Some(Direct { table, work, returning: Vec::new() })
+            }
+            Body::Write(write) => self.on(write.target)?.write(write),
+            _ => None,
         }
     }
-}
 
-impl<'t> Whole<'t> {
-    fn direct(&'t self, tokens: &'t [Token<'t>]) -> Option<Direct> {
-        let names_table =
-            |pair: &[Token<'_>]| pair[0].is_any(&["FROM", "INTO", "UPDATE"]) && !pair[1].is("(");
-        let (head, rest) = tokens.split_at(tokens.windows(2).position(names_table)? + 1);
-        let (mut head, mut parser) = (Reader(head), self.parser(rest)?);
-        let table = parser.table;
-        let work = if head.take("SELECT") {
-            parser.reader = Reader(tokens);
-            let select = parser.query()?;
-            match by_key(&select) {
-                Some(work) => work,
-                None => Work::Query(select.plan(self.transaction, &self.planning)?),
-            }
-        } else if head.take("UPDATE") {
-            parser.expect("SET")?;
-            let sets = parser.list(",", Parser::set)?;
-            are_distinct(sets.iter().map(|set| set.column))?;
-            let is_indexed = |set: &Set| {
-                let mut parts = table.indexes.iter().flat_map(|index| &index.key);
-                parts.any(|part| table.columns[part.0].field() == table.columns[set.column].field())
-            };
-            match parser.reader.0 {
-                [] if !sets.iter().any(is_indexed) => Work::UpdateAll(sets),
-                _ => Work::Update(parser.key()?, sets),
-            }
-        } else if head.take("DELETE FROM") {
-            if parser.reader.0.is_empty() { Work::DeleteAll } else { Work::Delete(parser.key()?) }
-        } else if head.take("INSERT INTO") {
-            Work::Insert(parser.row()?, OnViolation::Abort)
-        } else if head.take("INSERT OR IGNORE INTO") {
-            Work::Insert(parser.row()?, OnViolation::Ignore)
-        } else {
-            return None;
-        };
-        let mut returning = Vec::new();
-        if matches!(work, Work::Update(..) | Work::Delete(_)) && parser.reader.take("RETURNING") {
-            returning = copied_columns(parser.fields()?.iter().map(|field| &field.0))?;
-        }
-        parser.reader.0.is_empty().then(|| Direct { table: Rc::clone(table), work, returning })
-    }
-
-    /// A parser for the tokens behind the name of a table, which is the first.
-    fn parser(&'t self, tokens: &'t [Token<'t>]) -> Option<Parser<'t>> {
-        let (qualifier, rest) = tokens.split_first()?;
-        let table = self.session.tables.find(&name(qualifier)?)?;
-        Some(Parser { whole: self, reader: Reader(rest), table, qualifier })
+    fn on(self, source: SourceId) -> Option<OnTable<'t>> {
+        Some(OnTable { whole: self, tree: self.tree, table: self.bindings.class(source)?, source })
     }
 }
 
@@ -153,77 +98,82 @@ fn copied_columns<'f>(fields: impl Iterator<Item = &'f Field>) -> Option<Vec<usi
     are_distinct(columns.iter().copied()).map(|()| columns)
 }
 
-fn name(token: &Token<'_>) -> Option<String> {
-    token.name().filter(|_| token.kind != Kind::Text && !token.is_any(KEYWORDS))
-}
-
 fn are_distinct(mut columns: impl Iterator<Item = usize>) -> Option<()> {
     let mut seen = std::collections::BTreeSet::new();
     columns.all(|column| seen.insert(column)).then_some(())
 }
 
-impl<'t> Parser<'t> {
-    fn expect(&mut self, words: &str) -> Option<()> {
-        self.reader.take(words).then_some(())
-    }
-
-    fn token(&mut self) -> Option<&'t Token<'t>> {
-        self.reader.0.split_off_first()
-    }
-
-    fn list<T>(&mut self, between: &str, item: impl Fn(&mut Self) -> Option<T>) -> Option<Vec<T>> {
-        let mut items = vec![item(self)?];
-        while self.reader.take(between) {
-            items.push(item(self)?);
-        }
-        Some(items)
-    }
-
-    fn column(&mut self) -> Option<usize> {
-        let mut word = name(self.token()?)?;
-        if self.reader.take(".") {
-            // In a subquery it may name the outer table.
-            word.eq_ignore_ascii_case(&name(self.qualifier)?).then_some(())?;
-            word = name(self.token()?)?;
-        }
-        let is_rowid = |key: &usize| {
-            ROWID.iter().any(|it| it.eq_ignore_ascii_case(&word))
-                && matches!(self.table.columns[*key].ty, Type::Signed(_) | Type::Autoid)
+impl OnTable<'_> {
+    fn write(&self, write: &Write) -> Option<Direct> {
+        let table = self.table;
+        (write.with.is_empty() && write.from.is_empty() && write.upserts.is_empty())
+            .then_some(())?;
+        let work = match (write.verb, write.on_violation, write.filter) {
+            (Verb::Insert, OnViolation::Abort | OnViolation::Ignore, _) => {
+                Work::Insert(self.row(write)?, write.on_violation)
+            }
+            (Verb::Update, OnViolation::Abort, filter) => {
+                let sets: Vec<Set> =
+                    write.assignments.iter().map(|it| self.set(it)).collect::<Option<_>>()?;
+                are_distinct(sets.iter().map(|set| set.column))?;
+                let is_indexed = |set: &Set| {
+                    let mut parts = table.indexes.iter().flat_map(|index| &index.key);
+                    parts.any(|part| {
+                        table.columns[part.0].field() == table.columns[set.column].field()
+                    })
+                };
+                match filter {
+                    None if !sets.iter().any(is_indexed) => Work::UpdateAll(sets),
+                    filter => Work::Update(self.key(filter?)?, sets),
+                }
+            }
+            (Verb::Delete, _, None) => Work::DeleteAll,
+            (Verb::Delete, _, Some(filter)) => Work::Delete(self.key(filter)?),
+            _ => return None,
         };
-        self.table.column(&word).or(self.table.row_key.filter(is_rowid))
+        let returning = copied_columns(self.fields(&write.returning)?.iter())?;
+        let can_return = returning.is_empty() || matches!(work, Work::Update(..) | Work::Delete(_));
+        can_return.then(|| Direct { table: Rc::clone(table), work, returning })
     }
 
-    /// The rowid is read-only.
-    fn written_column(&mut self) -> Option<usize> {
-        self.table.column(&name(self.token()?)?)
+    /// In a subquery a name may mean a column of the outer table.
+    fn column(&self, id: ExprId) -> Option<usize> {
+        let bound = self.whole.bindings.column(id)?;
+        (bound.source == self.source && bound.column < self.table.visible).then_some(bound.column)
     }
 
-    fn term(&mut self) -> Option<Term> {
-        let token = self.token()?;
+    fn term(&self, id: ExprId) -> Option<Term> {
+        let (Node::Literal(at) | Node::Parameter(at)) = *self.tree.node(id) else { return None };
+        let token = &self.tree.tokens[at];
         Some(Term::Literal(match token.kind {
-            Kind::Parameter => return Some(Term::Parameter(self.whole.numbers[&token.start] - 1)),
+            Kind::Parameter => return Some(Term::Parameter(token.parameter)),
             Kind::Number => SqlValue::Integer(token.text.parse().ok()?),
-            Kind::Text => token.name()?.into(),
+            Kind::Text => token.name()?.into_owned().into(),
             _ => token.is("NULL").then_some(SqlValue::Null)?,
         }))
     }
 
-    fn key(&mut self) -> Option<Key> {
-        self.expect("WHERE")?;
-        if self.reader.0.iter().any(|token| token.is("SELECT")) {
-            return self.queried_key();
-        }
-        let [comparisons] = &self.arms()?[..] else { return None };
-        unique_key(self.table, comparisons)
+    fn key(&self, filter: ExprId) -> Option<Key> {
+        self.queried_key(filter).or_else(|| {
+            let [comparisons] = &self.arms(filter)?[..] else { return None };
+            unique_key(self.table, comparisons)
+        })
     }
 
     /// `id = (SELECT ...)`, or `id IN (SELECT ... LIMIT 1)`.
-    fn queried_key(&mut self) -> Option<Key> {
-        let column = self.column()?;
-        let is_list = self.reader.take("IN (");
-        (is_list || self.reader.take("= (")).then_some(())?;
-        let select = self.select()?;
-        self.expect(")")?;
+    fn queried_key(&self, filter: ExprId) -> Option<Key> {
+        let (left, query, is_list) = match *self.tree.node(filter) {
+            Node::In { left, is_negated: false, members: Members::Query(query), .. } => {
+                (left, query, true)
+            }
+            Node::Binary { left, operator: syntax::Operator::Equal, right } => {
+                let Node::Query(query) = *self.tree.node(right) else { return None };
+                (left, query, false)
+            }
+            _ => return None,
+        };
+        let column = self.column(left)?;
+        let select = self.whole.select(query)?;
         let source = match &select.output {
             Output::Rows(_) if is_list && select.limit != Some(Term::ONE) => return None,
             Output::Rows(fields) => fields[0].column()?,
@@ -237,34 +187,38 @@ impl<'t> Parser<'t> {
         let terms = vec![Term::Parameter(0)];
         let key =
             unique_key(self.table, &[Comparison { column, operator: Operator::Equal, terms }])?;
-        Some(Key { query: Some(select.plan(self.whole.transaction, &self.whole.planning)?), ..key })
+        Some(Key { query: Some(select.plan(self.whole.transaction, self.whole.planning)?), ..key })
     }
 
-    fn set(&mut self) -> Option<Set> {
-        let column = self.written_column()?;
-        self.expect("=")?;
-        let is_wrapped = self.reader.take("("); // as SQLAlchemy writes a sum
-        let mut sign = None;
-        if name(self.reader.0.first()?).is_some() {
-            self.column().filter(|read| *read == column)?;
-            sign = Some(if self.reader.take("+") { 1 } else { self.expect("-").map(|()| -1)? });
-        }
-        let term = self.term()?;
-        (!is_wrapped || self.reader.take(")")).then_some(Set { column, sign, term })
+    fn set(&self, assignment: &Assignment) -> Option<Set> {
+        let [name] = assignment.columns[..] else { return None };
+        let column = self.table.column(&self.tree.name(name))?;
+        let Node::Binary { left, operator, right } = *self.tree.node(assignment.value) else {
+            return Some(Set { column, sign: None, term: self.term(assignment.value)? });
+        };
+        let sign = match operator {
+            syntax::Operator::Add => 1,
+            syntax::Operator::Subtract => -1,
+            _ => return None,
+        };
+        self.column(left).filter(|read| *read == column)?;
+        Some(Set { column, sign: Some(sign), term: self.term(right)? })
     }
 
-    fn row(&mut self) -> Option<Vec<Option<Term>>> {
-        let mut columns: Vec<usize> = (0..self.table.visible).collect();
-        if self.reader.take("(") {
-            columns = self.list(",", Parser::written_column)?;
-            are_distinct(columns.iter().copied())?;
-            self.expect(")")?;
-        }
-        self.expect("VALUES (")?;
+    fn row(&self, write: &Write) -> Option<Vec<Option<Term>>> {
+        let columns: Vec<usize> = match &write.columns {
+            Some(names) => names
+                .iter()
+                .map(|it| self.table.column(&self.tree.name(*it)))
+                .collect::<Option<_>>()?,
+            None => (0..self.table.visible).collect(),
+        };
+        are_distinct(columns.iter().copied())?;
+        let [only] = self.tree.only_select(write.rows?)?.rows[..] else { return None };
         let mut row = vec![None; self.table.visible];
-        for (column, term) in columns.into_iter().zip(self.list(",", Parser::term)?) {
-            row[column] = Some(term);
+        for (column, value) in columns.into_iter().zip(self.tree.node(only).operands()) {
+            row[column] = Some(self.term(value)?);
         }
-        self.expect(")").map(|()| row)
+        Some(row)
     }
 }

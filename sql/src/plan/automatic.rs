@@ -13,8 +13,8 @@ use quorate::schema::Type;
 
 use crate::guard::Facts;
 use crate::sqlite::Statement;
+use crate::syntax::Tokens;
 use crate::tables::Table;
-use crate::tokens::Tokens;
 use crate::transaction::engine;
 use crate::walk::read;
 use crate::{Error, Session, SqlValue};

@@ -13,8 +13,8 @@ use quorate::schema::ClassDef;
 use quorate::{Record, Transaction, Value};
 
 use super::WideColumns;
+use crate::syntax::{ExprId, Node, Tree};
 use crate::tables::{Table, TableColumn};
-use crate::tokens::{Kind, Token};
 use crate::walk::filter::Key;
 use crate::walk::{put_column, read};
 use crate::{Error, Session, SqlValue};
@@ -74,30 +74,51 @@ pub(crate) struct Planning {
 }
 
 impl Planning {
-    pub(crate) fn new(tokens: &[Token<'_>]) -> Planning {
-        let is_sign = |token: &&Token<'_>| token.is_any(&["=", "<", ">", "IS", "BETWEEN", "LIKE"]);
-        let mut compared = Vec::new();
-        for at in (0..tokens.len()).filter(|at| tokens[*at].kind == Kind::Parameter) {
-            let before = tokens[..at].iter().rev().find(|token| !is_sign(token));
-            let after = tokens[at + 1..].iter().find(|token| !is_sign(token));
-            compared.extend(before.into_iter().chain(after).filter_map(Token::name));
-        }
-        compared.sort_unstable();
-        compared.dedup();
-        let has_group_by = tokens.iter().any(|token| token.is("GROUP"));
-        let has_limit = tokens.iter().any(|token| token.is("LIMIT"));
-        let extremes = (0..tokens.len()).filter_map(|at| extreme_of(&tokens[at..])).collect();
-        let has_join = has_join(tokens);
-        let has_or = tokens.iter().any(|token| token.is("OR"));
-        Planning {
-            has_group_by,
-            has_join,
-            has_or,
-            has_limit,
-            extremes,
-            compared,
+    /// What a partial tree does not show is assumed to be there.
+    pub(crate) fn new(tree: &Tree<'_>) -> Planning {
+        let mut planning = Planning {
+            has_group_by: tree.is_partial || tree.selects.iter().any(|it| !it.groups.is_empty()),
+            has_join: tree.is_partial || tree.table_lists().any(|joins| joins.len() > 1),
+            has_or: tree.has_or(),
+            has_limit: tree.queries.iter().any(|query| query.limit.is_some()),
+            lacks_rowid: !(0..tree.tokens.len()).any(|at| tree.is_rowid(at)),
             ..Planning::default()
+        };
+        let name = |id: ExprId| match *tree.node(id) {
+            Node::Column { name, .. } => Some(tree.name(name).into_owned()),
+            _ => None,
+        };
+        let is_given = |id: ExprId| {
+            let all = || tree.within(id).iter().map(|it| &it.node);
+            all().all(|it| !matches!(it, Node::Column { .. }))
+                && all().any(|it| matches!(it, Node::Parameter(_)))
+        };
+        for expression in &tree.expressions {
+            let [a, b] = match expression.node {
+                Node::Binary { left, operator, right }
+                    if operator.is_equality() || operator.is_order() =>
+                {
+                    [left, right]
+                }
+                Node::Between { left, low: right, .. }
+                | Node::Like { left, pattern: right, .. } => [left, right],
+                Node::Call(ref call) if tree.tokens[call.name].is_any(&["min", "max"]) => {
+                    planning.extremes.extend(if let [only] = call.arguments[..] {
+                        name(only)
+                    } else {
+                        None
+                    });
+                    continue;
+                }
+                _ => continue,
+            };
+            for (column, value) in [(a, b), (b, a)] {
+                planning.compared.extend(name(column).filter(|_| is_given(value)));
+            }
         }
+        planning.compared.sort_unstable();
+        planning.compared.dedup();
+        planning
     }
 
     /// True if SQLite may want only the first rows in this order.
@@ -119,32 +140,6 @@ impl Planning {
     }
 }
 
-/// The column, if the tokens begin with its `min` or `max`.
-fn extreme_of(tokens: &[Token<'_>]) -> Option<String> {
-    let [function, open, rest @ ..] = tokens else { return None };
-    (function.is_any(&["min", "max"]) && open.is("(")).then_some(())?;
-    match rest {
-        [column, close, ..] | [_, _, column, close, ..] if close.is(")") => column.name(),
-        _ => None,
-    }
-}
-
-/// True if a `FROM` has several tables.
-fn has_join(tokens: &[Token<'_>]) -> bool {
-    const CLAUSES: &[&str] = &["WHERE", "GROUP", "ORDER", "LIMIT", "WINDOW", "SELECT", "RETURNING"];
-    // The depths of the lists of tables that are open.
-    let mut lists = Vec::new();
-    tokens.iter().any(|token| {
-        lists.retain(|depth| {
-            *depth < token.depth || *depth == token.depth && !token.is_any(CLAUSES)
-        });
-        if token.is("FROM") && lists.last() != Some(&token.depth) {
-            lists.push(token.depth);
-        }
-        token.is("JOIN") || token.is(",") && lists.last() == Some(&token.depth)
-    })
-}
-
 /// The planner's way to the statistics of a table. It notes on what the plan rests.
 pub(crate) struct Survey<'s> {
     pub(crate) table: &'s Rc<Table>,
@@ -153,7 +148,7 @@ pub(crate) struct Survey<'s> {
 }
 
 impl Survey<'_> {
-    pub(super) fn rows(&self) -> f64 {
+    pub(crate) fn rows(&self) -> f64 {
         if let Some(transaction) = self.transaction {
             follow(self.table, transaction);
         }
@@ -274,9 +269,8 @@ impl Session {
     }
 
     fn plan_again(&mut self, sql: &str) -> Result<(), Error> {
-        let mut prepared = self.compile_and_plan(sql).inspect_err(|_| self.leave())?;
-        let open = self.context.open.borrow();
-        self.recognise(sql, &mut prepared, open.as_ref().map(|open| open.transaction()));
+        let decimals = self.cache.current().decimals.clone();
+        let prepared = self.compile_and_plan(sql, &decimals, true).inspect_err(|_| self.leave())?;
         let current = self.cache.current_mut();
         (current.action, current.assumptions) = (prepared.action, prepared.assumptions);
         current.wide_keys = prepared.wide_keys;

@@ -3,11 +3,16 @@
 
 use quorate::schema::Type;
 
-use super::{Ty, stored};
+use super::expressions::Expression;
+use super::{Origin, Ty, Typer, UNCONVERTED};
 use crate::calendar::instant_ns;
 use crate::convert::{declared_type, describe};
-use crate::tokens::Token;
+use crate::syntax::{Kind, Token};
+use crate::tables::stored;
 use crate::{Error, ErrorKind, SqlValue};
+
+const WIDER: &str = "a FLOAT4 is compared with a column of another type, so numbers with more than \
+    7 digits may not match. Use the same type for both columns";
 
 /// A column, and the way in which it meets a value of the caller's.
 pub(crate) struct Doubt {
@@ -33,10 +38,56 @@ impl Doubt {
     }
 }
 
+impl Typer<'_, '_> {
+    /// Judges a literal now, and a parameter at each run.
+    pub(super) fn doubt(&mut self, ty: &Ty, value: &Expression) {
+        // A column is not converted, because it could not be hashed then.
+        let is_column =
+            value.ty.column().is_some() || value.is_column() && !matches!(value.ty, Ty::Given(_));
+        let is_wider = value.ty.field_type() != Some(&Type::Float);
+        if ty.field_type() == Some(&Type::Float) && is_column && is_wider {
+            self.warn(WIDER);
+        }
+        let may_be_spelling = !matches!(value.ty, Ty::Null | Ty::Integer | Ty::Unconverted(_));
+        if matches!(ty, Ty::Unconverted(_)) && may_be_spelling {
+            self.warn(UNCONVERTED);
+        }
+        if !ty.has_doubts() {
+            return;
+        }
+        let mut literal = self.literal(value);
+        let is_number = matches!(value.ty.plain(), Ty::Integer | Ty::Real) && literal.is_none();
+        if let Some(column) = ty.column().filter(|_| ty.is_temporal() && is_number) {
+            self.warn(&format!(
+                "{} is compared with a number, which is less than any date or time. Compare it \
+                 with text, such as date('now', '-30 days')",
+                column.name
+            ));
+        }
+        let parameter = match value.ty {
+            Ty::Given(Origin::List(at)) if self.tree.tokens[at].kind != Kind::Parameter => {
+                literal = Some(self.tree.name(at).into_owned().into());
+                None
+            }
+            Ty::Given(Origin::Parameter(at) | Origin::List(at)) => Some(at),
+            // As in `coalesce(?, at)`.
+            Ty::Mixed(_) => value.parameter().filter(|at| *at == value.span.from + 2),
+            _ => None,
+        };
+        let is_list = matches!(value.ty, Ty::Given(Origin::List(_)));
+        let doubt = Doubt { column: ty.clone(), is_list, is_risky: self.is_risky };
+        match literal.map_or(Ok(None), |it| doubt.judge(&it)) {
+            Ok(warning) => warning.iter().for_each(|warning| self.warn(warning)),
+            Err(refusal) => self.refusal = Some(refusal),
+        }
+        self.uses.doubted.extend(parameter.map(|token| (token, doubt)));
+    }
+}
+
 /// Whether the statement may select rows because a comparison is false, as `(a = b) = 0` does.
 pub(super) fn may_negate(tokens: &[Token<'_>]) -> bool {
-    let compares_result =
-        |pair: &[Token<'_>]| pair[0].is(")") && pair[1].is_any(&["IS", "=", "<", "!"]);
+    const SIGNS: &[&str] = &["IS", "=", "==", "<", "<=", "<>", "!="];
+    let compares_result = |pair: &[Token<'_>]| pair[0].is(")") && pair[1].is_any(SIGNS);
     tokens.iter().any(|token| token.is_any(&["NOT", "CASE", "IIF", "EXCEPT"]))
         || tokens.windows(2).any(compares_result)
 }
@@ -72,7 +123,7 @@ impl Ty {
         let is_date = matches!(column.ty, Type::Date | Type::DateTime);
         let is_sound = match value {
             SqlValue::Text(text) if is_date => {
-                instant_ns(text).is_some() || is_like(text, "0000-00")
+                instant_ns(text).is_some() || is_like(text, "0000-00") || is_like(text, "0000")
             }
             // Without a prefix index it takes no address.
             SqlValue::Text(text)

@@ -1,4 +1,4 @@
-//! The types of a statement's expressions, as far as its text tells them.
+//! The types of a statement's expressions, and the edits that make SQLite respect them.
 //!
 //! A write converts `'true'` for a BOOLEAN, but SQLite knows no such types, and compares values as
 //! they come. So whatever is compared with such a column first goes through the conversion that a
@@ -9,397 +9,280 @@
 //!   mark < max(seen)         quorate_stored(mark, 'user', 'seen') < max(seen)
 //! ```
 //!
-//! The same pass finds the columns of a UNION whose arms differ, the types for `CREATE TABLE AS`,
-//! and what each parameter is compared with.
+//! The same pass makes calculations with decimals exact, and finds the types of the result, what
+//! each parameter is compared with, and the column behind each name.
 //!
 //! SQLite has compiled the text before, so nothing here judges syntax. An expression whose type is
 //! not certain is [`Ty::Unknown`], and causes no conversion.
 
-mod collations;
 mod comparisons;
+mod compounds;
 mod decimals;
 mod doubts;
 mod expressions;
+mod fractions;
+mod functions;
+mod members;
+mod parameters;
 mod queries;
+mod scopes;
+mod types;
+mod writes;
 
-use std::collections::BTreeSet;
+use std::collections::HashMap;
 use std::rc::Rc;
 
-use quorate::schema::{TextType, Type};
-
-use crate::convert::integer_range;
-use crate::prepare::{Action, Prepared};
-use crate::tables::{Table, TableColumn, text_type_name};
-use crate::tokens::{Kind, Token, parameter_numbers};
-use crate::{Error, ErrorKind, Session, SqlValue, shape};
-pub(crate) use comparisons::{STORED, stored};
+use crate::Error;
+use crate::decimal::Mode;
+use crate::interrupt::Interrupt;
+use crate::memory::Meter;
+use crate::syntax::{Body, Edits, ExprId, QueryId, SourceId, Tree};
+use crate::tables::{Table, Tables};
 pub(crate) use doubts::Doubt;
-use queries::{Relation, Scope};
+use fractions::Definition;
+pub use parameters::Compared;
+use parameters::Uses;
+pub(crate) use parameters::{Parameters, Slot};
+use scopes::{Relation, Scope};
+use types::Origin;
+pub(crate) use types::Ty;
 
-/// Expressions and queries are followed this deep, which bounds the stack.
-const DEPTH_MAX: usize = 150;
+/// Each tree has a limited depth, but views can read views without end.
+const DEPTH_MAX: usize = 160;
 
 const UNCONVERTED: &str = "the values in this statement's conditions are compared without \
     conversion. Write them exactly as a query returns them";
 
-const INEXACT: &str = "this statement is too complex to calculate exactly with its decimals. \
-    Simplify it, for example with aliases in ORDER BY";
+const INEXACT: &str = "this statement is too complex to calculate exactly with its decimals, so \
+    it may round them or compare them as text. Simplify it";
 
-/// What a parameter is compared with. A driver knows which of its values cannot be meant there.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Compared {
-    /// Text, which may be JSON, or a value of an unknown type.
-    Text,
-    /// The same, as a pattern or an element. Also the only item of `IN`, unless that is compared
-    /// with text in a query, or in a plain term of a write's `WHERE`.
-    Item,
-    /// A column that takes the text of an IP address.
-    Address,
-    /// A number, a date or the like.
-    Other,
+/// A table that is no class.
+pub(crate) enum Other {
+    /// The names of its columns, if they can be read.
+    Table(Option<Vec<String>>),
+    /// Its `CREATE VIEW`, with the edits that it got when it was made.
+    View(String),
 }
 
-#[derive(Clone)]
-pub(crate) enum Ty {
-    Unknown,
-    Null,
-    Integer,
-    Real,
-    Text,
-    Blob,
-    /// The result of a calculation with decimals.
-    Decimal,
-    /// Values of this column of a class.
-    Column(Rc<Table>, usize),
-    /// Values of the first type, a column's, among others that may spell such values. The second
-    /// is their storage class.
-    Mixed(Box<(Ty, Ty)>),
-    /// Converted values among those of another type, so no conversion fits. With the storage class.
-    Unconverted(Box<Ty>),
-    /// Of an unknown type, without a collation.
-    Given(Origin),
-    /// The result of one of SQLite's JSON functions.
-    Json,
-}
-
-/// Where a value of an unknown type comes from. The numbers are positions of tokens.
+/// What a statement can read.
 #[derive(Clone, Copy)]
-pub(crate) enum Origin {
-    Parameter(usize),
-    /// An item of the JSON array in this parameter or literal.
-    List(usize),
-    OtherJson,
+pub(crate) struct Surroundings<'a> {
+    pub(crate) tables: &'a Tables,
+    /// Finds what hides a class or stands beside them, by its schema and name.
+    pub(crate) other: &'a dyn Fn(Option<&str>, &str) -> Option<Other>,
+    pub(crate) interrupt: &'a Interrupt,
+    pub(crate) mode: Mode,
 }
 
-impl Ty {
-    fn column(&self) -> Option<&TableColumn> {
-        if let Ty::Column(table, at) = self { Some(&table.columns[*at]) } else { None }
+/// A column of a class in a `FROM`.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) struct Bound {
+    pub(crate) source: SourceId,
+    pub(crate) column: usize,
+}
+
+/// The facts of one expression.
+#[derive(Clone, Copy, Default)]
+struct Note {
+    bound: Option<Bound>,
+    /// The position of the result that a term of `ORDER BY` names.
+    result: Option<usize>,
+    /// It is a number that SQLite would round, unless `fractions` makes it exact.
+    is_open: bool,
+    /// For an open column or subquery, its place in [`Typer::definitions`].
+    definition: Option<usize>,
+    /// It is a result that another expression reads by its alias.
+    is_read_by_alias: bool,
+    /// It is a term of a write's `WHERE`, with only `AND` and `OR` around it.
+    selects_rows: bool,
+}
+
+/// What the names of a statement stand for.
+pub(crate) struct Bindings {
+    notes: Vec<Note>,
+    classes: Vec<Option<Rc<Table>>>,
+}
+
+impl Bindings {
+    /// None for any other table, and for a function of tables.
+    pub(crate) fn class(&self, source: SourceId) -> Option<&Rc<Table>> {
+        self.classes[source.0].as_ref().filter(|table| table.nearest.is_none())
     }
 
-    fn field_type(&self) -> Option<&Type> {
-        self.column().map(|column| &column.ty)
+    /// The column of a class that a name stands for, also as an alias or a position in `ORDER BY`.
+    pub(crate) fn column(&self, name: ExprId) -> Option<Bound> {
+        self.notes[name.0].bound
     }
 
-    fn is_temporal(&self) -> bool {
-        matches!(self.field_type(), Some(Type::Date | Type::Time | Type::DateTime))
+    pub(crate) fn table(&self, column: Bound) -> &Rc<Table> {
+        self.classes[column.source.0].as_ref().expect("only the columns of classes are bound")
     }
 
-    /// True if a write may have stored these values in another spelling than it was given.
-    fn is_respelled(&self) -> bool {
-        let ty = self.unmixed();
-        ty.is_temporal()
-            || matches!(ty, Ty::Unconverted(_))
-            || matches!(ty.field_type(), Some(Type::Boolean | Type::Float | Type::Enum(_)))
-            || matches!(ty, Ty::Decimal)
-            || ty
-                .column()
-                .is_some_and(|it| it.is_json() || it.is_address() || it.text_type.is_some())
-    }
-
-    /// The column's type of a mixed one.
-    fn unmixed(&self) -> &Ty {
-        if let Ty::Mixed(both) = self { &both.0 } else { self }
-    }
-
-    /// True for a column that would store the value as it is.
-    fn holds(&self, value: &SqlValue<'_>) -> bool {
-        let Ty::Column(table, at) = self else { return false };
-        stored(table, &table.columns[*at], value).is_some_and(|it| it == *value)
-    }
-
-    /// True if a reader who expects this column's values would not mistake the value for another.
-    fn can_return(&self, value: &SqlValue<'_>) -> bool {
-        let Ty::Column(table, at) = self else { return false };
-        stored(table, &table.columns[*at], value)
-            .map_or(matches!(value, SqlValue::Text(_)), |it| it == *value)
-    }
-
-    /// SQL's storage class.
-    pub(crate) fn plain(&self) -> Ty {
-        match self.column().map(|column| &column.ty) {
-            None => match self {
-                Ty::Mixed(both) => both.1.clone(),
-                Ty::Unconverted(plain) => plain.plain(),
-                Ty::Given(_) => Ty::Unknown,
-                Ty::Json | Ty::Decimal => Ty::Text,
-                plain => plain.clone(),
-            },
-            Some(Type::Float | Type::Double) => Ty::Real,
-            Some(Type::Binary(_) | Type::Blob) => Ty::Blob,
-            Some(ty) if integer_range(ty).is_some() => Ty::Integer,
-            Some(_) => Ty::Text,
-        }
-    }
-
-    /// The type of a value that may come from either.
-    fn or(self, other: Ty) -> Ty {
-        let is_alike =
-            |(a, b): (&TableColumn, &TableColumn)| (&a.ty, a.text_type) == (&b.ty, b.text_type);
-        let plain = match (self.plain(), other.plain()) {
-            _ if self.column().zip(other.column()).is_some_and(is_alike) => return self,
-            _ if self.is_decimal() && other.is_decimal() => return Ty::Decimal,
-            (_, Ty::Null) => return self,
-            (Ty::Null, _) => return other,
-            (Ty::Integer, Ty::Integer) => Ty::Integer,
-            (Ty::Integer | Ty::Real, Ty::Integer | Ty::Real) => Ty::Real,
-            (Ty::Text, Ty::Text) => Ty::Text,
-            (Ty::Blob, Ty::Blob) => Ty::Blob,
-            _ => Ty::Unknown,
-        };
-        if self.is_respelled() || other.is_respelled() {
-            Ty::Unconverted(Box::new(plain))
-        } else {
-            plain
-        }
+    /// The position of the result that a term of `ORDER BY` names.
+    pub(crate) fn result(&self, term: ExprId) -> Option<usize> {
+        self.notes[term.0].result
     }
 }
 
-/// Replaces the tokens from `from` up to `to`, or puts text around them.
-struct Edit {
-    from: usize,
-    to: usize,
-    before: String,
-    /// None if the tokens go.
-    after: Option<String>,
+pub(crate) struct Typed<'t> {
+    pub(crate) edits: Edits<'t>,
+    pub(crate) bindings: Bindings,
+    /// Those of the statement's result, or of the query that it stores. None if they are unknown.
+    pub(crate) types: Option<Vec<Ty>>,
+    /// A column of the result may come from several queries.
+    pub(crate) has_union: bool,
+    pub(crate) parameters: Parameters,
+    pub(crate) warnings: Vec<String>,
+    /// The statement would give a wrong result.
+    pub(crate) refusal: Option<Error>,
+    /// Without the edits, the statement would calculate with doubles.
+    pub(crate) has_decimals: bool,
 }
 
-/// Reads a statement once, from the front. A method returns `None` for text that it cannot follow.
-struct Typer<'a> {
-    session: &'a Session,
-    tokens: &'a [Token<'a>],
-    at: usize,
-    depth: usize,
-    /// The operands and queries that it has read.
-    steps: usize,
+impl Typed<'_> {
+    /// The warning for a statement that has to run without its edits, or some of them.
+    pub(crate) fn if_unedited(&self) -> &'static str {
+        if self.has_decimals { INEXACT } else { UNCONVERTED }
+    }
+}
+
+struct Typer<'t, 'a> {
+    tree: &'t Tree<'t>,
+    around: Surroundings<'a>,
+    /// The positions of the parameters that are decimals and need slots, ascending.
+    decimals: &'a [usize],
+    edits: Edits<'t>,
+    bindings: Bindings,
+    uses: Uses,
     /// The tables of the enclosing queries, the innermost last.
     scopes: Vec<Scope>,
     /// Those of `WITH`.
     named: Vec<(String, Relation)>,
+    definitions: Vec<Definition>,
+    /// The columns of recursive queries that a later row makes decimal, by the query's position.
+    recursive_decimals: HashMap<usize, Vec<usize>>,
+    /// The queries that read themselves.
+    recursive: Vec<QueryId>,
+    depth: usize,
+    steps: usize,
     has_union: bool,
+    has_decimals: bool,
     /// Whether the comparison that is being read is [risky](Doubt::is_risky).
     is_risky: bool,
     may_negate: bool,
-    edits: Vec<Edit>,
-    /// By the position of the parameter's token.
-    compared: Vec<(usize, Compared)>,
-    /// Likewise, the columns that may be unable to read a parameter.
-    doubted: Vec<(usize, Doubt)>,
-    /// Likewise, the parameters that are compared with an indexed column of text.
-    texts: BTreeSet<usize>,
-    /// Likewise, those that stand for text, each with true if that text is ordered.
-    as_text: Vec<(usize, bool)>,
-    /// The types of the columns that the next `VALUES` is written to.
-    targets: Vec<Ty>,
-    /// Without the edits, the statement would calculate with doubles.
-    has_decimals: bool,
-    writes_decimal: bool,
-    /// The tables that were not found. A `WITH` may define them later.
-    missed: BTreeSet<String>,
     warnings: Vec<String>,
     refusal: Option<Error>,
     /// Counts the copies of columns, which `WITH` and `*` can double again and again.
-    meter: crate::memory::Meter,
+    meter: Meter,
 }
 
-impl Session {
-    /// Completes a compiled statement by the types of its expressions.
-    pub(crate) fn with_types(
-        &mut self,
-        sql: &str,
-        tokens: &[Token<'_>],
-        mut prepared: Prepared,
-    ) -> Result<Prepared, Error> {
-        let mut typer = Typer::new(self, tokens, 0);
-        typer.is_risky = prepared.description.kind == crate::StatementKind::Write;
-        let result = typer.statement();
-        let has_rows = matches!(prepared.action, Action::Read(_) | Action::Change(_));
-        let is_lost = result.is_none() && has_rows && typer.may_name_decimal();
-        let result = result.and_then(|result| result.types());
-        let loss = typer.loss_of_decimals(&prepared.action, result.as_deref().unwrap_or_default());
-        let Typer { has_union, has_decimals, edits, warnings, refusal, .. } = typer;
-        let Typer { compared, doubted, texts, as_text, .. } = typer;
-        refusal.or(loss).or(is_lost.then(|| Error::refused(INEXACT))).map_or(Ok(()), Err)?;
-        if !edits.is_empty() && !matches!(prepared.action, Action::Define) {
-            let text = edited(sql, tokens, &edits);
-            match self.compile_verbatim(&text, &shape::statement(&text)?) {
-                Ok(again) => prepared = Prepared { description: prepared.description, ..again },
-                // Without its conversions the statement would stay in the cache, with other rows.
-                Err(error)
-                    if matches!(error.kind(), ErrorKind::Interrupted | ErrorKind::Memory) =>
-                {
-                    return Err(error);
-                }
-                Err(_) if has_decimals => return Err(Error::refused(INEXACT)),
-                // It refers to an edited expression by its text, as a UNION's ORDER BY may.
-                Err(_) => self.warn(UNCONVERTED),
-            }
-        }
-        let columns = &mut prepared.description.columns;
-        prepared.types = result.filter(|all| all.len() == columns.len()).unwrap_or_default();
-        // SQLite reports the column of one arm.
-        for (at, column) in columns.iter_mut().enumerate().filter(|_| has_union) {
-            if prepared.types.get(at).and_then(Ty::column).is_none() {
-                (column.field_type, column.declared_type) = (None, None);
-            }
-        }
-        for (column, ty) in columns.iter_mut().zip(&prepared.types) {
-            let own = ty.column().and_then(|it| it.text_type);
-            if let Some(text_type) = own.or(ty.is_decimal().then_some(TextType::Decimal)) {
-                column.declared_type = Some(text_type_name(text_type).to_owned());
-            }
-        }
-        if !(compared.is_empty() && doubted.is_empty() && texts.is_empty() && as_text.is_empty()) {
-            let (_, numbers) = parameter_numbers(tokens)?;
-            let position = |token: usize| numbers[&tokens[token].start] - 1;
-            prepared.description.compared =
-                compared.into_iter().map(|(token, with)| (position(token), with)).collect();
-            prepared.description.as_text = as_text
-                .into_iter()
-                .map(|(token, is_ordered)| (position(token), is_ordered))
-                .collect();
-            prepared.doubted =
-                doubted.into_iter().map(|(token, doubt)| (position(token), doubt)).collect();
-            // A name may stand in other places too.
-            let others: BTreeSet<usize> = (0..tokens.len())
-                .filter(|at| tokens[*at].kind == Kind::Parameter && !texts.contains(at))
-                .map(position)
-                .collect();
-            prepared.texts =
-                texts.iter().map(|at| position(*at)).filter(|at| !others.contains(at)).collect();
-        }
-        warnings.iter().for_each(|warning| self.warn(warning));
-        Ok(prepared)
+/// `decimals` are the positions of those [mixed](Parameters::mixed) parameters that get decimals.
+/// Fails only for an interrupt, or for lack of memory.
+pub(crate) fn type_statement<'t>(
+    tree: &'t Tree<'t>,
+    around: Surroundings<'_>,
+    decimals: &[usize],
+) -> Result<Typed<'t>, Error> {
+    let mut typer = Typer::new(tree, around, decimals, 0);
+    let result = typer.statement()?;
+    typer.read_inexactly(&result);
+    typer.settle_definitions();
+    let parameters = typer.finish_parameters();
+    let has_decimals = typer.has_decimals || tree.is_partial && typer.may_name_decimal();
+    let Typer { edits, bindings, has_union, warnings, refusal, .. } = typer;
+    let types = result.types();
+    let mut typed =
+        Typed { edits, bindings, types, has_union, parameters, warnings, refusal, has_decimals };
+    if tree.is_partial {
+        typed.warnings.push(typed.if_unedited().to_owned());
     }
+    Ok(typed)
 }
 
-/// The text with the edits. These nest, and an inner one was made first.
-fn edited(sql: &str, tokens: &[Token<'_>], edits: &[Edit]) -> String {
-    let mut texts: Vec<String> = tokens.iter().map(|token| token.text.to_owned()).collect();
-    for Edit { from, to, before, after } in edits {
-        match after {
-            Some(after) => texts[to - 1].push_str(after),
-            None => texts[*from..*to].iter_mut().for_each(String::clear),
-        }
-        texts[*from].insert_str(0, before);
-    }
-    let (mut text, mut copied) = (String::new(), 0);
-    for (token, new) in tokens.iter().zip(&texts) {
-        text.extend([&sql[copied..token.start], new]);
-        copied = token.end();
-    }
-    text
+/// The text of a query without tables, with its numbers exact.
+pub(crate) fn exact_constant(tree: &Tree<'_>) -> Result<String, Error> {
+    let (tables, interrupt) = (Tables::default(), Interrupt::default());
+    let around = Surroundings {
+        tables: &tables,
+        other: &|_, _| None,
+        interrupt: &interrupt,
+        mode: Mode::Strict,
+    };
+    let mut typer = Typer::new(tree, around, &[], 0);
+    typer.statement()?.fields.iter().for_each(|field| typer.read_exactly(field.definition));
+    typer.settle_definitions();
+    Ok(typer.edits.apply())
 }
 
-impl<'a> Typer<'a> {
-    fn new(session: &'a Session, tokens: &'a [Token<'a>], depth: usize) -> Self {
+impl<'t, 'a> Typer<'t, 'a> {
+    fn new(
+        tree: &'t Tree<'t>,
+        around: Surroundings<'a>,
+        decimals: &'a [usize],
+        depth: usize,
+    ) -> Self {
+        let is_risky = tree.write().is_some() && !tree.is_explain;
         Typer {
-            session,
-            tokens,
-            at: 0,
-            depth,
-            steps: 0,
+            tree,
+            around,
+            decimals,
+            edits: Edits::new(tree),
+            bindings: Bindings {
+                notes: vec![Note::default(); tree.expressions.len()],
+                classes: vec![None; tree.sources.len()],
+            },
+            uses: Uses::default(),
             scopes: Vec::new(),
             named: Vec::new(),
+            definitions: Vec::new(),
+            recursive_decimals: HashMap::new(),
+            recursive: Vec::new(),
+            depth,
+            steps: 0,
             has_union: false,
-            is_risky: false,
-            may_negate: doubts::may_negate(tokens),
-            edits: Vec::new(),
-            compared: Vec::new(),
-            doubted: Vec::new(),
-            texts: BTreeSet::new(),
-            as_text: Vec::new(),
-            targets: Vec::new(),
             has_decimals: false,
-            writes_decimal: false,
-            missed: BTreeSet::new(),
+            is_risky,
+            may_negate: is_risky && doubts::may_negate(&tree.tokens),
             warnings: Vec::new(),
             refusal: None,
-            meter: crate::memory::Meter::default(),
+            meter: Meter::default(),
         }
     }
 
-    fn sees(&self, words: &[&str]) -> bool {
-        self.sees_ahead(0, words)
-    }
-
-    fn sees_ahead(&self, ahead: usize, words: &[&str]) -> bool {
-        self.tokens.get(self.at + ahead).is_some_and(|token| token.is_any(words))
-    }
-
-    /// Takes these words if all of them come next.
-    fn take(&mut self, words: &str) -> bool {
-        let mut reader = shape::Reader(&self.tokens[self.at..]);
-        let is_there = reader.take(words);
-        self.at = self.tokens.len() - reader.0.len();
-        is_there
-    }
-
-    fn take_any(&mut self, words: &[&str]) -> bool {
-        let is_there = self.sees(words);
-        self.at += usize::from(is_there);
-        is_there
-    }
-
-    fn expect(&mut self, words: &str) -> Option<()> {
-        self.take(words).then_some(())
-    }
-
-    fn token(&mut self) -> Option<&'a Token<'a>> {
-        self.tokens.get(self.at).inspect(|_| self.at += 1)
-    }
-
-    fn name(&mut self) -> Option<String> {
-        self.token()?.name()
-    }
-
-    /// Items with commas between them.
-    fn list<T>(&mut self, item: impl Fn(&mut Self) -> Option<T>) -> Option<Vec<T>> {
-        let mut items = vec![item(self)?];
-        while self.take(",") {
-            items.push(item(self)?);
+    /// Returns the statement's result, or that of the query which it stores.
+    fn statement(&mut self) -> Result<Relation, Error> {
+        match &self.tree.body {
+            Body::Query(query) => self.query(*query),
+            Body::Write(write) => self.write(write),
+            Body::Create { columns, query, .. } => {
+                Ok(self.query(*query)?.renamed(self.tree, columns))
+            }
+            Body::Mistake(_) | Body::Other => Ok(Relation::unknown()),
         }
-        Some(items)
     }
 
-    /// Goes behind the parenthesis that closes the current level.
-    fn close(&mut self) -> Option<()> {
-        let mut open = 1;
-        while open > 0 {
-            let token = self.token()?;
-            open += i32::from(token.is("(")) - i32::from(token.is(")"));
+    fn note(&mut self, id: ExprId) -> &mut Note {
+        &mut self.bindings.notes[id.0]
+    }
+
+    fn warn(&mut self, warning: &str) {
+        if !self.warnings.iter().any(|known| known == warning) {
+            self.warnings.push(warning.to_owned());
         }
-        Some(())
     }
 
-    fn nested<T>(&mut self, read: impl FnOnce(&mut Self) -> Option<T>) -> Option<T> {
+    /// Gives `too_deep` instead of reading if the stack has grown too much.
+    fn nested<T>(
+        &mut self,
+        too_deep: impl FnOnce() -> T,
+        read: impl FnOnce(&mut Self) -> Result<T, Error>,
+    ) -> Result<T, Error> {
         if self.depth >= DEPTH_MAX {
-            self.warnings.push(UNCONVERTED.to_owned());
-            return None;
+            self.warn(UNCONVERTED);
+            return Ok(too_deep());
         }
         self.steps += 1;
-        let looked = self.session.context.interrupt.at_step(self.steps);
-        looked.map_err(|error| self.refusal = Some(error)).ok()?;
+        self.around.interrupt.at_step(self.steps)?;
         self.depth += 1;
         read(self).inspect(|_| self.depth -= 1)
     }

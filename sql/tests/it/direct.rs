@@ -5,6 +5,9 @@ use quorate_sql::{ErrorKind, Session, SqlValue};
 
 use crate::support::{ask, failure, session};
 
+/// A statement with `WITH` is left to SQLite.
+const BY_MACHINE: &str = "WITH unread AS (SELECT 1) ";
+
 const KINDS: &str = "enum E { a, b }; class t {
     int8 k; nullable char<3> s; int8 n = 5; nullable uint1 u; nullable uint8 w; double d = 1;
     nullable float f; double<numeric> m = 2; nullable date day; nullable boolean yes; E e = a;
@@ -29,46 +32,45 @@ fn direct_statements_answer_as_those_that_sqlite_runs() {
     values.extend([1.0, 0.1, 1e300, f64::INFINITY, f64::NAN].map(SqlValue::from));
     values.extend(["1", "b", "", "2024-02-29", "[1]", "18446744073709551615"].map(SqlValue::from));
     let mut statements = [
-        "SELECT * FROM @t WHERE k = ?",
-        "SELECT t.n AS x, [s] FROM @t WHERE u = 1 AND s = :s",
-        "SELECT k FROM @t WHERE w = ?1",
-        "SELECT k FROM @t WHERE k = 1 AND k = ?",
-        "UPDATE @t SET n = n + :x, w = (t.w + 1) WHERE k = :x",
-        "UPDATE @t SET n = u + 1, n = ? WHERE k = 1",
-        "DELETE FROM @t WHERE s = '1' AND u = ?",
-        "UPDATE @t SET d = d + 1, n = n - ?",
-        "SELECT ?, * FROM @t x ORDER BY 2 DESC",
-        "SELECT k FROM @t ORDER BY k LIMIT ?1 OFFSET ?1",
-        "DELETE FROM @t WHERE k = (SELECT max(k) FROM t WHERE k < ?) RETURNING *",
-        "UPDATE @t SET f = ? WHERE k IN (SELECT k FROM t ORDER BY s LIMIT 1) RETURNING f, m",
-        "UPDATE @t SET n = 0 WHERE k = (SELECT k FROM t x WHERE t.k = ? ORDER BY k LIMIT 1)",
+        "SELECT * FROM t WHERE k = ?",
+        "SELECT t.n AS x, [s] FROM t WHERE u = 1 AND s = :s",
+        "SELECT k FROM t WHERE w = ?1",
+        "SELECT k FROM t WHERE k = 1 AND k = ?",
+        "UPDATE t SET n = n + :x, w = (t.w + 1) WHERE k = :x",
+        "UPDATE t SET n = u + 1, n = ? WHERE k = 1",
+        "DELETE FROM t WHERE s = '1' AND u = ?",
+        "UPDATE t SET d = d + 1, n = n - ?",
+        "SELECT ?, * FROM t x ORDER BY 2 DESC",
+        "SELECT k FROM t ORDER BY k LIMIT ?1 OFFSET ?1",
+        "DELETE FROM t WHERE k = (SELECT max(k) FROM t WHERE k < ?) RETURNING *",
+        "UPDATE t SET f = ? WHERE k IN (SELECT k FROM t ORDER BY s LIMIT 1) RETURNING f, m",
+        "UPDATE t SET n = 0 WHERE k = (SELECT k FROM t x WHERE t.k = ? ORDER BY k LIMIT 1)",
     ]
     .map(String::from)
     .to_vec();
     for c in "k s n u w d f m day yes e b v".split(' ') {
         for condition in ["= ?", "!= ?", "<= ?"] {
-            statements.push(format!("SELECT count(*), min(k) FROM @t WHERE {c} {condition}"));
+            statements.push(format!("SELECT count(*), min(k) FROM t WHERE {c} {condition}"));
         }
         for not in ["", "NOT"] {
-            statements.push(format!("SELECT k FROM @t WHERE {not} {c} AND k != ?"));
+            statements.push(format!("SELECT k FROM t WHERE {not} {c} AND k != ?"));
         }
         let sets = ["?".to_owned(), format!("{c} + ?"), format!("{c} - ?")];
         for rows in ["WHERE k = 1", ""] {
-            statements.extend(sets.iter().map(|set| format!("UPDATE @t SET {c} = {set} {rows}")));
+            statements.extend(sets.iter().map(|set| format!("UPDATE t SET {c} = {set} {rows}")));
         }
         statements
-            .extend(["", "OR IGNORE"].map(|or| format!("INSERT {or} INTO @t ({c}) VALUES (?)")));
+            .extend(["", "OR IGNORE"].map(|or| format!("INSERT {or} INTO t ({c}) VALUES (?)")));
     }
-    // The name of a schema leaves a statement to SQLite.
-    let mut both = [(session(KINDS), ""), (session(KINDS), "main.")];
+    let mut both = [(session(KINDS), ""), (session(KINDS), BY_MACHINE)];
     for (session, _) in &mut both {
         ask(session, "INSERT INTO t (k, s, u, w, f) VALUES (1, '1', 1, 1, 0.1), (2, 'b', 1, 2, 2)");
     }
     for (sql, value) in statements.iter().flat_map(|sql| values.chunks(1).map(move |it| (sql, it)))
     {
-        let [direct, usual] = both.each_mut().map(|(session, schema)| {
+        let [direct, usual] = both.each_mut().map(|(session, start)| {
             ask(session, "BEGIN");
-            outcome(session, &sql.replace('@', schema), value) + &ask(session, "ROLLBACK")
+            outcome(session, &format!("{start}{sql}"), value) + &ask(session, "ROLLBACK")
         });
         assert_eq!(direct, usual, "{sql} with {value:?}");
     }
@@ -85,23 +87,23 @@ fn common_queries_run_without_the_machine_and_pass_over_rows_unread() {
         INSERT INTO t SELECT i, nullif(i % 7, 0), datetime(i, 'unixepoch') FROM s";
     s.execute_script(script).unwrap();
     for sql in [
-        "SELECT * FROM @t ORDER BY id LIMIT 2 OFFSET 16384",
-        "SELECT t.* FROM @t ORDER BY t.id DESC LIMIT 19999, 2",
-        "SELECT id FROM @t WHERE n = 3 ORDER BY id DESC LIMIT 2 OFFSET 2857",
-        "SELECT id FROM @t WHERE n = 3 ORDER BY id LIMIT 2 OFFSET 2856",
-        "SELECT id FROM @t WHERE n IN (5, 2, 9) AND at >= '1970-01' ORDER BY id LIMIT 4",
-        "SELECT id FROM @t WHERE (n, id) > (2, 19990) ORDER BY n, id LIMIT 4",
-        "SELECT count(*) FROM @t WHERE n < 7",
-        "SELECT count(*) AS c FROM (SELECT id FROM @t WHERE n IS NULL) AS anon",
-        "SELECT EXISTS (SELECT 1 FROM @t WHERE n > 5) AS anon",
-        "SELECT min(n) FROM @t",
+        "SELECT * FROM t ORDER BY id LIMIT 2 OFFSET 16384",
+        "SELECT t.* FROM t ORDER BY t.id DESC LIMIT 19999, 2",
+        "SELECT id FROM t WHERE n = 3 ORDER BY id DESC LIMIT 2 OFFSET 2857",
+        "SELECT id FROM t WHERE n = 3 ORDER BY id LIMIT 2 OFFSET 2856",
+        "SELECT id FROM t WHERE n IN (5, 2, 9) AND at >= '1970-01' ORDER BY id LIMIT 4",
+        "SELECT id FROM t WHERE (n, id) > (2, 19990) ORDER BY n, id LIMIT 4",
+        "SELECT count(*) FROM t WHERE n < 7",
+        "SELECT count(*) AS c FROM (SELECT id FROM t WHERE n IS NULL) AS anon",
+        "SELECT EXISTS (SELECT 1 FROM t WHERE n > 5) AS anon",
+        "SELECT min(n) FROM t",
     ] {
         let before = s.rows_read();
-        let rows = s.query(&sql.replace('@', ""), ()).unwrap();
+        let rows = s.query(sql, ()).unwrap();
         assert!(rows.session().is_running_directly(), "{sql}");
         let answer = rows.into_vec().unwrap();
         assert!(s.rows_read() - before <= 6, "{sql}");
-        let rows = s.query(&sql.replace('@', "main."), ()).unwrap();
+        let rows = s.query(&format!("{BY_MACHINE}{sql}"), ()).unwrap();
         assert!(!rows.session().is_running_directly(), "{sql}");
         assert_eq!(answer, rows.into_vec().unwrap(), "{sql}");
     }
@@ -153,27 +155,28 @@ fn a_temporary_table_hides_only_the_class_of_its_name() {
 #[test]
 fn a_statement_on_all_rows_is_whole_or_undone() {
     let script = [
-        "INSERT INTO @t (k, n) VALUES (1, 1), (2, 9223372036854775806), (3, 3)",
-        "UPDATE @t SET n = n + 1",
-        "UPDATE @t SET n = n + 1", // the second row overflows
+        "INSERT INTO t (k, n) VALUES (1, 1), (2, 9223372036854775806), (3, 3)",
+        "UPDATE t SET n = n + 1",
+        "UPDATE t SET n = n + 1", // the second row overflows
         "BEGIN",
-        "DELETE FROM @t WHERE k = 2",
-        "INSERT INTO @t (k, u) VALUES (4, 255)",
-        "UPDATE @t SET n = n - 1",
-        "UPDATE @t SET u = u + 1", // the new row overflows
+        "DELETE FROM t WHERE k = 2",
+        "INSERT INTO t (k, u) VALUES (4, 255)",
+        "UPDATE t SET n = n - 1",
+        "UPDATE t SET u = u + 1", // the new row overflows
         "SAVEPOINT s",
-        "DELETE FROM @t",
-        "INSERT INTO @t (k) VALUES (1)",
+        "DELETE FROM t",
+        "INSERT INTO t (k) VALUES (1)",
         "ROLLBACK TO s",
         "COMMIT",
-        "DELETE FROM @t",
-        "DELETE FROM @t",
+        "DELETE FROM t",
+        "DELETE FROM t",
     ];
-    let mut both = [(session(COUNTS), ""), (session(COUNTS), "main.")];
+    let mut both = [(session(COUNTS), ""), (session(COUNTS), BY_MACHINE)];
     for (step, sql) in script.into_iter().enumerate() {
-        let [direct, usual] = both
-            .each_mut()
-            .map(|(session, schema)| outcome(session, &sql.replace('@', schema), &[]));
+        let [direct, usual] = both.each_mut().map(|(session, start)| {
+            let start = if sql.contains(" t") { *start } else { "" };
+            outcome(session, &format!("{start}{sql}"), &[])
+        });
         assert_eq!(direct, usual, "{sql}");
         assert_eq!(direct.starts_with("Err"), [2, 7].contains(&step), "{sql}: {direct}");
     }

@@ -223,8 +223,9 @@ fn a_join_uses_the_equalities_that_follow_from_its_own_and_no_others() {
         "LEFT JOIN t d ON d.id = a.n AND a.n = b.id WHERE b.id = c.n",
     ] {
         let sql = format!("SELECT count(*) {tables} {condition}");
-        // `WITH` leaves a query as it is.
-        assert_eq!(ask(s, &sql), ask(s, &format!("WITH w AS (SELECT 1) {sql}")), "{condition}");
+        // The columns of a subquery imply nothing.
+        let plain = format!("WITH t AS (SELECT * FROM main.t) {sql}");
+        assert_eq!(ask(s, &sql), ask(s, &plain), "{condition}");
     }
 }
 

@@ -149,8 +149,8 @@ fn a_claim_reads_few_rows_and_conflicts_only_with_an_earlier_job() {
     let revive = "UPDATE job SET state = 'waiting for a worker', taken = NULL, since = NULL, \
                   priority = 0 WHERE id = 7";
     let finish = "UPDATE job SET state = 'done', taken = 7, since = 7, priority = 1 WHERE id = 7";
-    // The name of a schema leaves a query to SQLite's machine.
-    let both = FORMS.iter().flat_map(|form| [("job", *form), ("main.job", *form)]);
+    // A subquery leaves a query to SQLite's machine.
+    let both = FORMS.iter().flat_map(|form| [("job", *form), ("(SELECT * FROM job)", *form)]);
     let either = ("job", "taken IS NULL OR state = 'retry' AND priority < 5 ORDER BY id");
     for key in ["INTEGER PRIMARY KEY", "INTEGER PRIMARY KEY AUTOINCREMENT"] {
         let other = &mut backlog(key);
@@ -202,7 +202,9 @@ fn a_slow_query_on_an_index_without_the_key_warns_once_with_the_remedy() {
     let numbers = "WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 10000)";
     ask(s, &format!("{numbers} INSERT INTO job SELECT i, iif(i > 5000, 'new', 'done') FROM n"));
     let mut remedy = String::new();
-    for slow in [NEXT, "SELECT id FROM main.job WHERE state > 'e' ORDER BY state, id LIMIT 1"] {
+    for slow in
+        [NEXT, "SELECT id FROM (SELECT * FROM job) WHERE state > 'e' ORDER BY state, id LIMIT 1"]
+    {
         let s = &mut Session::new(s.database()).unwrap();
         let told = warnings(s);
         ask(s, "SELECT id FROM job WHERE state = 'done' ORDER BY id LIMIT 5000");
@@ -235,7 +237,7 @@ fn nan_holds_up_no_range_of_a_merge() {
     tx.commit().unwrap();
     for sql in [
         "SELECT max(r) FROM t WHERE k IN (1, 2)",
-        "SELECT r FROM main.t WHERE k IN (1, 2) AND r > 0 ORDER BY r DESC LIMIT 1",
+        "SELECT r FROM (SELECT * FROM t) WHERE k IN (1, 2) AND r > 0 ORDER BY r DESC LIMIT 1",
         "SELECT r FROM t WHERE k = 1 AND r > 0 OR k = 2 AND r > 0 ORDER BY r DESC LIMIT 1",
     ] {
         assert_eq!(ask(s, sql), "9.0", "{sql}");

@@ -139,15 +139,14 @@ fn a_write_refuses_an_ambiguous_date_and_another_unreadable_value_is_reported() 
         failure(&mut session, &format!("DELETE FROM t WHERE NOT at = '{date}'"));
         failure(&mut session, &format!("DELETE FROM t WHERE (at = '{date}') IS FALSE"));
     }
-    assert_eq!(
-        ask(&mut session, "SELECT b FROM t WHERE at BETWEEN '2024-01' AND '9999-12-31'"),
-        "1"
-    );
+    assert_eq!(ask(&mut session, "SELECT b FROM t WHERE at BETWEEN '2024-01' AND '9999'"), "1");
     assert_eq!(told.try_iter().count(), 0);
     ask(&mut session, "CREATE TABLE g (x TEXT)");
     for rest in [
         "WHERE at > 1900000000",
-        "WHERE at > '2025'",
+        "WHERE at > '20250101'",
+        "WHERE d > CAST('2030-01-01' AS DATE)",
+        "WHERE d > CURRENT_DATE - 30",
         "WHERE at = '2024-01-02 10:00 PM'",
         "WHERE d = '555-123-4567'",
         "WHERE d <> '10-11-12'",

@@ -145,7 +145,7 @@ impl Statement {
         options: CommitOptions,
     ) -> PyResult<Ran> {
         let database = self.database.get();
-        if !may_block && !place.as_mut().is_some_and(|watched| self.is_brief(watched)) {
+        if !may_block && !place.as_mut().is_some_and(|watched| watched.session.select(&self.text)) {
             return Ok(Ran::NotHere);
         }
         let watched = Watched::at(py, database, place)?;
@@ -155,6 +155,9 @@ impl Statement {
             let mut settled = self.given.clone();
             settled.settle(py, &shape)?;
             self.settled.get_or_init(|| settled);
+        }
+        if !may_block && !self.is_brief(watched) {
+            return Ok(Ran::NotHere);
         }
         match shape.kind {
             Kind::Query => running::run(py, database, place, &shape, self.job()).map(Ran::Query),
@@ -170,11 +173,9 @@ impl Statement {
         }
     }
 
-    fn is_brief(&self, Watched { session, .. }: &mut Watched) -> bool {
-        let values = &self.given.values;
-        self.given.names.is_none()
-            && session.select(&self.text)
-            && (session.is_brief(values) || session.is_brief_until_commit(values))
+    fn is_brief(&self, Watched { session, .. }: &Watched) -> bool {
+        let Some(values) = self.given().positional() else { return false };
+        session.is_brief(values) || session.is_brief_until_commit(values)
     }
 
     /// None after a conflict.

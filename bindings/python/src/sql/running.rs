@@ -99,7 +99,7 @@ pub(super) fn run(
     }
     let (session, Job { statement, given, most, .. }) = (&watched.session, &job);
     let is_brief = matches!(shape.kind, Kind::Begin { .. })
-        || given.names.is_none() && session.is_brief(&given.values);
+        || given.positional().is_some_and(|values| session.is_brief(values));
     if is_brief {
         let outcome = watched.execute(None, statement, given, shape.inserts, *most);
         return outcome.map_err(|error| (error, *statement)).or_raise(py);

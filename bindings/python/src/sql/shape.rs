@@ -38,6 +38,16 @@ pub(super) enum Inserts {
     All,
 }
 
+/// A parameter that meets text or a decimal.
+pub(super) struct AsText {
+    pub(super) position: usize,
+    pub(super) name: Option<String>,
+    /// It is a bound of plain text.
+    pub(super) is_ordered: bool,
+    /// Set if the session needs a decimal's number too; to true if the statement calculates with it.
+    pub(super) mixed: Option<bool>,
+}
+
 pub(super) struct Shape {
     pub(super) kind: Kind,
     pub(super) inserts: Inserts,
@@ -46,8 +56,7 @@ pub(super) struct Shape {
     /// For each column whose values have another form in Python than in SQL.
     fields: Vec<Option<(FieldDef, Arc<Schema>)>>,
     text_types: Vec<Option<TextType>>,
-    /// The parameters that meet text or a decimal: position, name, and true for a bound of text.
-    pub(super) as_text: Vec<(usize, Option<String>, bool)>,
+    pub(super) as_text: Vec<AsText>,
     head: PyOnceLock<[Py<PyTuple>; 3]>,
     row_type: PyOnceLock<Py<PyAny>>,
 }
@@ -95,8 +104,15 @@ impl Shape {
             || Arc::clone(&copy.get_or_insert_with(|| (address, Arc::new(schema.clone()))).1);
         let columns = description.columns.clone();
         let text_type = |it: &Column| declared_text_type(it.declared_type.as_deref()?);
-        let as_text = description.as_text.iter().map(|&(at, is_ordered)| {
-            (at, description.parameters.get(at).cloned().flatten(), is_ordered)
+        let as_text = description.as_text.iter().map(|&(position, is_ordered)| {
+            let name = description.parameters.get(position).cloned().flatten();
+            let mixed = description.mixed.binary_search_by_key(&position, |it| it.0);
+            AsText {
+                position,
+                name,
+                is_ordered,
+                mixed: mixed.ok().map(|at| description.mixed[at].1),
+            }
         });
         Shape {
             kind,

@@ -16,7 +16,7 @@ use quorate_sql::{
 };
 
 use super::HeldRows;
-use super::shape::Shape;
+use super::shape::{AsText, Shape};
 use crate::errors::error;
 use crate::row::Row;
 use crate::values::{Handle, half_a_character, to_python};
@@ -26,6 +26,9 @@ const VALUES_PER_TURN: usize = 4096;
 
 const ORDERED_AS_TEXT: &str = "a Decimal is compared with a column of text, in which 9.50 is \
     greater than 20. Declare the field as decimal, or write COLLATE decimal after the column";
+
+const ROUNDED_IN_PART: &str = "a Decimal is rounded to about 15 digits where it meets no decimal \
+    column. Write CAST(... AS DECIMAL_TEXT) around it there";
 
 /// Names and declared types of the columns, the rows, the changed rows, the last inserted id.
 pub(crate) type Answer<'py> =
@@ -41,6 +44,8 @@ pub(super) struct Given {
     disguised: Vec<(usize, Disguise)>,
     /// Each `Decimal` with its position, until [`Given::settle`] chooses its form.
     decimals: Vec<(usize, Decimal)>,
+    /// See [`Params::WithNumbers`].
+    numbers: Vec<(usize, SqlValue<'static>)>,
 }
 
 /// `quorate._parameters.Digits`. Its `number` stands among the values.
@@ -157,31 +162,47 @@ impl Given {
     /// Makes each `Decimal` its digits if it meets text or a decimal, and else a number.
     #[cold]
     pub(super) fn settle(&mut self, py: Python<'_>, shape: &Shape) -> PyResult<()> {
-        let mut as_text = BTreeMap::<usize, bool>::new();
-        for (at, name, is_ordered) in &shape.as_text {
-            if let Some(at) = self.position(*at, name.as_deref()) {
-                *as_text.entry(at).or_default() |= is_ordered;
+        let mut as_text = BTreeMap::<usize, Vec<&AsText>>::new();
+        for parameter in &shape.as_text {
+            if let Some(at) = self.position(parameter.position, parameter.name.as_deref()) {
+                as_text.entry(at).or_default().push(parameter);
             }
         }
+        let warn =
+            |text: &str| py.import("quorate._parameters")?.call_method1("warn", (text,)).map(drop);
         for (at, decimal) in std::mem::take(&mut self.decimals) {
-            let warning = match (as_text.get(&at), decimal.refusal) {
-                (Some(is_ordered), _) => {
-                    self.values[at] = decimal.text.into();
-                    is_ordered.then(|| ORDERED_AS_TEXT.to_owned())
+            let Some(uses) = as_text.get(&at) else {
+                if let Some(refusal) = decimal.refusal {
+                    return Err(error(py, "FieldError", refusal));
                 }
-                (None, Some(refusal)) => return Err(error(py, "FieldError", refusal)),
-                (None, None) => decimal.warning,
+                decimal.warning.iter().try_for_each(|text| warn(text))?;
+                continue;
             };
-            if let Some(warning) = warning {
-                py.import("quorate._parameters")?.call_method1("warn", (warning,))?;
+            let number = std::mem::replace(&mut self.values[at], decimal.text.into());
+            let mixed = uses.iter().filter(|it| it.mixed.is_some());
+            self.numbers.extend(mixed.map(|it| (it.position, number.clone())));
+            if uses.iter().any(|it| it.is_ordered) {
+                warn(ORDERED_AS_TEXT)?;
+            }
+            let is_rounded = decimal.refusal.or(decimal.warning).is_some();
+            if is_rounded && uses.iter().any(|it| it.mixed == Some(true)) {
+                warn(ROUNDED_IN_PART)?;
             }
         }
+        self.numbers.sort_unstable_by_key(|number| number.0);
         Ok(())
+    }
+
+    /// Its values, if they go by position and are all that a statement needs.
+    #[inline]
+    pub(super) fn positional(&self) -> Option<&[SqlValue<'static>]> {
+        (self.names.is_none() && self.numbers.is_empty() && self.is_settled())
+            .then_some(&self.values)
     }
 
     /// True if its values can run without [`Given::check`], and by position.
     pub(super) fn is_plain(&self, is_compared: bool) -> bool {
-        self.names.is_none() && (self.disguised.is_empty() || !is_compared)
+        self.positional().is_some() && (self.disguised.is_empty() || !is_compared)
     }
 
     /// Refuses a value that the statement compares with something that it can never equal.
@@ -253,6 +274,10 @@ impl Given {
     }
 
     pub(super) fn with_params<R>(&self, run: impl FnOnce(Params<'_>) -> R) -> R {
+        let run = |params: Params<'_>| match self.numbers.is_empty() {
+            true => run(params),
+            false => run(Params::WithNumbers(&params, &self.numbers)),
+        };
         let Some(names) = &self.names else { return run(Params::Positional(&self.values)) };
         let named =
             names.iter().zip(&self.values).map(|(name, value)| (name.as_str(), value.borrowed()));

@@ -199,6 +199,16 @@ fn a_dump_loads_again_with_its_schema_and_its_values() {
 }
 
 #[test]
+fn a_dump_with_an_infinite_real_beside_a_decimal_loads() {
+    let place = Place::new();
+    let table = "CREATE TABLE bill (total DECIMAL_TEXT, cap REAL)";
+    let rows = "total,cap\n12345678901234567890.10,Infinity\n-2.500,-Infinity\n";
+    place.write("bill.csv", rows);
+    place.good(&["query", table, ".import bill.csv", ".dump --to d.sql"]);
+    assert_eq!(place.good(&["query", ".read d.sql", ".export bill"]), rows);
+}
+
+#[test]
 fn a_dump_keeps_autoids_with_and_without_an_index() {
     let place = Place::new();
     place.write("d.ddl", "declare database d; class Bare { autoid id; string name; };");

@@ -6,6 +6,7 @@
 use quorate::Value;
 use quorate::schema::Type;
 
+use crate::SqlValue;
 use crate::bounds::{Span, is_exact_as_real, is_exact_limit};
 use crate::convert::{from_text, integer};
 use crate::direct::Term;
@@ -13,7 +14,6 @@ use crate::plan::{Condition, Operator};
 use crate::tables::Table;
 use crate::walk::filter::{Check, PATTERN_BYTES_MAX};
 use crate::walk::ranges::Selection;
-use crate::{SqlValue, calendar};
 
 #[derive(Clone, PartialEq)]
 pub(in crate::direct) struct Comparison {
@@ -104,9 +104,8 @@ impl Comparison {
             span.set(self.operator, key);
             return Some(true);
         }
-        // The start of a date is no number to SQLite.
         let SqlValue::Text(text) = value else { return None };
-        (is_exact_limit(ty, self.operator) && calendar::around(text).0.is_some())
+        is_exact_limit(ty, self.operator)
             .then(|| span.limit_by_text(&table.dictionary, ty, self.operator, text))
     }
 

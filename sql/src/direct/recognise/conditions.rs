@@ -2,42 +2,42 @@
 
 use quorate::schema::Type;
 
-use super::Parser;
+use super::OnTable;
 use crate::SqlValue;
 use crate::direct::Term;
 use crate::direct::query::Comparison;
 use crate::plan::Operator;
-use crate::tokens::Kind;
+use crate::syntax::{self, ExprId, Kind, Members, Node};
 use crate::walk::filter::Key;
 
 /// Each `OR` inside of an `AND` multiplies the arms.
 const ARMS_MAX: usize = 8;
 const COMPARISONS_MAX: usize = 16;
-const DEPTH_MAX: usize = 16;
 /// SQLite may round a longer number in another way.
 const DECIMAL_BYTES_MAX: usize = 15;
 
-/// Each sign of an operator is a token, so the longer ones come first.
-const OPERATORS: [(&str, Operator); 9] = [
-    ("= =", Operator::Equal),
-    ("=", Operator::Equal),
-    ("IS", Operator::Is),
-    ("! =", Operator::NotNull),
-    ("< >", Operator::NotNull),
-    ("< =", Operator::Below { is_strict: false }),
-    ("<", Operator::Below { is_strict: true }),
-    ("> =", Operator::Above { is_strict: false }),
-    (">", Operator::Above { is_strict: true }),
-];
-
-/// What may follow a whole condition.
-const ENDS: &[&str] = &["AND", "OR", ")", "ORDER", "LIMIT"];
-
 type Arms = Vec<Vec<Comparison>>;
 
-impl Parser<'_> {
-    pub(super) fn arms(&mut self) -> Option<Arms> {
-        let arms = self.list("OR", Parser::conjunction)?.concat();
+/// `is_reversed` if the column stands on the right side.
+fn operator(sign: syntax::Operator, is_reversed: bool) -> Option<Operator> {
+    use syntax::Operator::{AtLeast, AtMost, Equal, Greater, Is, Less, NotEqual};
+    let is_strict = matches!(sign, Less | Greater);
+    Some(match (sign, is_reversed) {
+        (Equal, _) => Operator::Equal,
+        (Is, _) => Operator::Is,
+        (NotEqual, _) => Operator::NotNull,
+        (Less | AtMost, false) | (Greater | AtLeast, true) => Operator::Below { is_strict },
+        (Less | AtMost, true) | (Greater | AtLeast, false) => Operator::Above { is_strict },
+        _ => return None,
+    })
+}
+
+impl OnTable<'_> {
+    pub(super) fn arms(&self, condition: ExprId) -> Option<Arms> {
+        let mut arms = Arms::new();
+        for term in self.tree.terms(condition, syntax::Operator::Or) {
+            arms.extend(self.conjunction(term)?);
+        }
         let column = arms[0][0].column;
         let is_item = |arm: &Vec<Comparison>| {
             matches!(arm[..], [Comparison { operator: Operator::Equal | Operator::In, .. }])
@@ -51,27 +51,38 @@ impl Parser<'_> {
     }
 
     /// A column whose values can be read in place.
-    pub(super) fn compared_column(&mut self) -> Option<usize> {
-        let at = self.column()?;
+    pub(super) fn compared_column(&self, id: ExprId) -> Option<usize> {
+        let at = self.column(id)?;
         let column = &self.table.columns[at];
         (Key::fits(column) || column.ty == Type::Autoid).then_some(at)
     }
 
     /// A term, or a number with a sign or a point.
-    pub(super) fn constant(&mut self) -> Option<Term> {
-        let is_negative = self.reader.take("-");
-        let token = self.reader.0.first()?;
-        if token.kind != Kind::Number {
-            return self.term().filter(|_| !is_negative);
-        }
-        let text = [if is_negative { "-" } else { "" }, self.token()?.text].concat();
+    pub(super) fn constant(&self, id: ExprId) -> Option<Term> {
+        let tokens = &self.tree.tokens;
+        let (sign, number) = match *self.tree.node(id) {
+            Node::Unary { sign, operand } if tokens[sign].is("-") => ("-", operand),
+            _ => ("", id),
+        };
+        let text = match *self.tree.node(number) {
+            Node::Literal(at) if tokens[at].kind == Kind::Number => {
+                [sign, tokens[at].text].concat()
+            }
+            _ => return self.term(id),
+        };
         let is_decimal = text.len() <= DECIMAL_BYTES_MAX && !text.contains(char::is_alphabetic);
         let real = || text.parse().ok().filter(|_| is_decimal).map(SqlValue::Real);
         text.parse().ok().map(SqlValue::Integer).or_else(real).map(Term::Literal)
     }
 
-    fn conjunction(&mut self) -> Option<Arms> {
-        self.list("AND", Parser::factor)?.into_iter().try_fold(vec![Vec::new()], |arms, more| {
+    fn constants(&self, all: &[ExprId]) -> Option<Vec<Term>> {
+        all.iter().map(|it| self.constant(*it)).collect()
+    }
+
+    fn conjunction(&self, condition: ExprId) -> Option<Arms> {
+        let terms = self.tree.terms(condition, syntax::Operator::And);
+        terms.into_iter().try_fold(vec![Vec::new()], |arms, term| {
+            let more = self.factor(term)?;
             let pairs =
                 arms.iter().flat_map(|a: &Vec<_>| more.iter().map(|b| [&a[..], b].concat()));
             let arms: Arms = pairs.collect();
@@ -80,31 +91,41 @@ impl Parser<'_> {
         })
     }
 
-    fn factor(&mut self) -> Option<Arms> {
-        self.reader.0.first().filter(|token| token.depth < DEPTH_MAX)?;
-        if !self.reader.take("(") {
-            return Some(vec![self.comparisons()?]);
+    fn factor(&self, term: ExprId) -> Option<Arms> {
+        let Node::Binary { left, operator: sign, right } = *self.tree.node(term) else {
+            return Some(vec![self.tests(term)?]);
+        };
+        let (left, right, is_reversed) = match sign {
+            syntax::Operator::Or => return self.arms(term),
+            _ if self.tree.is_constant(left) => (right, left, true),
+            _ => (left, right, false),
+        };
+        let operator = operator(sign, is_reversed)?;
+        if let (Node::Row(columns), Node::Row(values)) =
+            (self.tree.node(left), self.tree.node(right))
+        {
+            return self.row_values(columns, operator, values);
         }
-        let inside = self.reader.0;
-        let is_row = self.column().is_some() && self.reader.take(",");
-        self.reader.0 = inside;
-        let arms = if is_row { self.row_values()? } else { self.arms()? };
-        self.expect(")").map(|()| arms)
+        Some(vec![vec![self.compare(
+            self.compared_column(left)?,
+            operator,
+            vec![self.constant(right)?],
+        )?]])
     }
 
-    /// `(a, b) > (x, y)` is `a > x OR a = x AND b > y`. The outer parentheses are the caller's.
-    fn row_values(&mut self) -> Option<Arms> {
-        let columns = self.list(",", Parser::compared_column).filter(|it| it.len() <= ARMS_MAX)?;
-        self.expect(")")?;
-        let last = self.operator()?;
+    /// `(a, b) > (x, y)` is `a > x OR a = x AND b > y`.
+    fn row_values(&self, columns: &[ExprId], last: Operator, values: &[ExprId]) -> Option<Arms> {
         let strict = match last {
             Operator::Above { .. } => Operator::Above { is_strict: true },
             Operator::Below { .. } => Operator::Below { is_strict: true },
             _ => return None,
         };
-        self.expect("(")?;
-        let terms = self.list(",", Parser::constant).filter(|it| it.len() == columns.len())?;
-        let at = |at: usize, operator| self.compare(columns[at], operator, vec![terms[at].clone()]);
+        let terms = self
+            .constants(values)
+            .filter(|it| it.len() == columns.len() && it.len() <= ARMS_MAX)?;
+        let at = |at: usize, operator| {
+            self.compare(self.compared_column(columns[at])?, operator, vec![terms[at].clone()])
+        };
         let arm = |end: usize| {
             let deciding = at(end, if end + 1 == columns.len() { last } else { strict });
             (0..end).map(|before| at(before, Operator::Equal)).chain([deciding]).collect()
@@ -112,45 +133,47 @@ impl Parser<'_> {
         (0..columns.len()).rev().map(arm).collect()
     }
 
-    fn comparisons(&mut self) -> Option<Vec<Comparison>> {
-        let is_negated = self.reader.take("NOT");
-        let column = self.compared_column()?;
-        let is_alone = self.reader.0.first().is_none_or(|next| next.is_any(ENDS));
-        let (operator, terms) = if is_alone && self.table.columns[column].ty == Type::Boolean {
-            (Operator::NotNull, vec![Term::Literal(is_negated.into())])
-        } else if is_negated {
-            return None;
-        } else if self.table.columns[column].is_text() && self.reader.take("LIKE") {
-            (Operator::Like, self.list("ESCAPE", Parser::term)?)
-        } else if self.reader.take("IS NULL") {
-            (Operator::IsNull, Vec::new())
-        } else if self.reader.take("IS NOT NULL") {
-            (Operator::NotNull, Vec::new())
-        } else if self.reader.take("IN (") {
-            (Operator::In, self.items()?)
-        } else if self.reader.take("NOT IN (") {
-            (Operator::NotNull, self.items()?)
-        } else if self.reader.take("BETWEEN") {
-            let low = vec![self.constant()?];
-            self.expect("AND")?;
-            let high = vec![self.constant()?];
-            return Some(vec![
-                self.compare(column, Operator::Above { is_strict: false }, low)?,
-                self.compare(column, Operator::Below { is_strict: false }, high)?,
-            ]);
-        } else {
-            (self.operator()?, vec![self.constant()?])
+    /// A condition that has no sign between two operands.
+    fn tests(&self, term: ExprId) -> Option<Vec<Comparison>> {
+        let node = self.tree.node(term);
+        let subject = match *node {
+            Node::Unary { sign, operand } if self.tree.tokens[sign].is("NOT") => operand,
+            _ => node.left().unwrap_or(term),
+        };
+        let column = self.compared_column(subject)?;
+        let known = &self.table.columns[column];
+        let (operator, terms) = match *node {
+            Node::Column { .. } | Node::Unary { .. } if known.ty == Type::Boolean => {
+                (Operator::NotNull, vec![Term::Literal((subject != term).into())])
+            }
+            Node::Like { is_negated: false, word, pattern, escape, .. }
+                if known.is_text() && self.tree.tokens[word].is("LIKE") =>
+            {
+                let terms = [pattern].into_iter().chain(escape).map(|it| self.term(it));
+                (Operator::Like, terms.collect::<Option<_>>()?)
+            }
+            Node::IsNull { is_negated: false, .. } => (Operator::IsNull, Vec::new()),
+            Node::IsNull { is_negated: true, .. } => (Operator::NotNull, Vec::new()),
+            Node::In { is_negated, members: Members::List(ref items), .. } if !items.is_empty() => {
+                (if is_negated { Operator::NotNull } else { Operator::In }, self.constants(items)?)
+            }
+            Node::Between { is_negated: false, low, high, .. } => {
+                return Some(vec![
+                    self.compare(
+                        column,
+                        Operator::Above { is_strict: false },
+                        vec![self.constant(low)?],
+                    )?,
+                    self.compare(
+                        column,
+                        Operator::Below { is_strict: false },
+                        vec![self.constant(high)?],
+                    )?,
+                ]);
+            }
+            _ => return None,
         };
         Some(vec![self.compare(column, operator, terms)?])
-    }
-
-    fn items(&mut self) -> Option<Vec<Term>> {
-        let items = self.list(",", Parser::constant)?;
-        self.expect(")").map(|()| items)
-    }
-
-    fn operator(&mut self) -> Option<Operator> {
-        OPERATORS.into_iter().find(|(signs, _)| self.reader.take(signs)).map(|known| known.1)
     }
 
     fn compare(&self, column: usize, operator: Operator, terms: Vec<Term>) -> Option<Comparison> {

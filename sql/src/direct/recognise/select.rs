@@ -2,40 +2,19 @@
 
 use std::rc::Rc;
 
-use super::{Parser, name};
-use crate::SqlValue;
+use super::{OnTable, Recogniser};
 use crate::direct::Term;
 use crate::direct::query::{Aggregate, Field, Output, Select};
-use crate::shape::Reader;
-use crate::tokens::Token;
+use crate::syntax::{self, Node, OrderTerm, QueryId, ResultColumn, SourceKind};
 use crate::walk::ordered::can_compare;
 
-/// A column of the result, with its alias.
-type Named<T> = (T, Option<String>);
-
-struct OrderTerm {
-    column: usize,
-    is_descending: bool,
-    /// The column may have NULLs, and they are wanted at the other end than usual.
-    moves_nulls: bool,
-}
-
-impl Parser<'_> {
+impl<'t> Recogniser<'t> {
     /// A query, or the count or the existence of its rows.
-    pub(super) fn query(&mut self) -> Option<Select> {
-        let all = self.reader.0;
-        let asks_for_any = self.reader.take("SELECT EXISTS (");
-        let counts = self.reader.take("SELECT count ( * )")
-            && self.alias().is_some()
-            && self.reader.take("FROM (");
-        if !asks_for_any && !counts {
-            self.reader.0 = all;
-            return self.select();
-        }
-        let mut select = self.select().filter(|it| matches!(it.output, Output::Rows(_)))?;
-        self.expect(")")?;
-        self.alias()?;
-        (select.order, select.moves_nulls) = (Vec::new(), false);
+    pub(super) fn query(self, id: QueryId) -> Option<Select> {
+        let Some((inner, asks_for_any)) = self.inner_query(id) else { return self.select(id) };
+        let mut select = self.select(inner).filter(|it| matches!(it.output, Output::Rows(_)))?;
+        select.order = Vec::new();
+        select.moves_nulls = false;
         select.output = Output::Aggregates(vec![Aggregate::CountAll]);
         if asks_for_any && select.limit.replace(Term::ONE).is_some_and(|it| it != Term::ONE) {
             return None;
@@ -43,126 +22,95 @@ impl Parser<'_> {
         Some(select)
     }
 
-    /// A `SELECT`, whose names must be those of its own table.
-    pub(super) fn select(&mut self) -> Option<Select> {
-        self.expect("SELECT")?;
-        let from = self.reader.0.iter().position(|token| token.is("FROM"))?;
-        let (results, rest) = self.reader.0.split_at(from + 1);
-        let mut own = self.whole.parser(rest)?;
-        if self.whole.session.is_hidden(&name(own.qualifier)?) {
-            return None;
-        }
-        let is_named = |token: &Token<'_>| {
-            name(token).is_some() && !token.is_any(&["WHERE", "ORDER", "LIMIT"])
-        };
-        if own.reader.take("AS") || own.reader.0.first().is_some_and(is_named) {
-            own.qualifier = own.token()?;
-        }
-        let mut head = Parser { reader: Reader(results), ..own };
-        let arms = if own.reader.take("WHERE") { own.arms()? } else { vec![Vec::new()] };
-        let (mut terms, mut limit, mut offset) = (Vec::new(), None, None);
-        let output = if results.get(1)?.is("(") {
-            Output::Aggregates(head.list(",", Parser::aggregate)?)
-        } else {
-            let fields = head.fields()?;
-            if own.reader.take("ORDER BY") {
-                terms = own.list(",", |parser| parser.order_term(&fields))?;
-            }
-            if own.reader.take("LIMIT") {
-                limit = Some(own.constant()?);
-                if own.reader.take("OFFSET") {
-                    offset = Some(own.constant()?);
-                } else if own.reader.take(",") {
-                    offset = limit.replace(own.constant()?);
+    /// That of `SELECT EXISTS (...)` with true, or that of `SELECT count(*) FROM (...)`.
+    fn inner_query(self, id: QueryId) -> Option<(QueryId, bool)> {
+        let select = self.plain_select(id).filter(|it| it.filter.is_none())?;
+        let [result] = select.results[..] else { return None };
+        self.tree[id].limit.is_none().then_some(())?;
+        match (self.tree.node(result.value()?), &select.from[..]) {
+            (Node::Exists(inner), []) => Some((*inner, true)),
+            (Node::Call(call), [only]) if self.tree.counts_rows(call) => {
+                match self.tree[only.source].kind {
+                    SourceKind::Query(inner) => Some((inner, false)),
+                    _ => None,
                 }
             }
-            Output::Rows(fields.into_iter().map(|field| field.0).collect())
+            _ => None,
+        }
+    }
+
+    fn plain_select(self, id: QueryId) -> Option<&'t syntax::Select> {
+        self.tree.only_select(id).filter(|it| it.is_simple() && self.tree[id].with.is_empty())
+    }
+
+    /// A `SELECT`, whose names must be those of its own table.
+    pub(super) fn select(self, id: QueryId) -> Option<Select> {
+        let query = &self.tree[id];
+        let select = self.plain_select(id)?;
+        let on = self.on(select.only_source()?)?;
+        let output = match on.fields(&select.results) {
+            Some(fields) => Output::Rows(fields),
+            None if query.order.is_empty() && query.limit.is_none() => Output::Aggregates(
+                select.results.iter().map(|it| on.aggregate(it)).collect::<Option<_>>()?,
+            ),
+            None => return None,
         };
-        head.expect("FROM")?;
-        self.reader = own.reader;
-        let moves_nulls = terms.first().is_some_and(|first| first.moves_nulls);
-        terms.iter().skip(1).all(|term| !term.moves_nulls).then_some(())?;
-        let order = terms.iter().map(|term| (term.column, term.is_descending)).collect();
+        let terms: Vec<_> =
+            query.order.iter().map(|it| on.order_term(it)).collect::<Option<_>>()?;
+        terms.iter().skip(1).all(|(_, moves_nulls)| !moves_nulls).then_some(())?;
+        let bound = |id: Option<_>| id.map_or(Some(None), |id| on.constant(id).map(Some));
         Some(Select {
-            table: Rc::clone(own.table),
+            table: Rc::clone(on.table),
             output,
-            arms,
-            order,
-            moves_nulls,
-            limit,
-            offset,
+            arms: select.filter.map_or(Some(vec![Vec::new()]), |it| on.arms(it))?,
+            moves_nulls: terms.first().is_some_and(|first| first.1),
+            order: terms.into_iter().map(|term| term.0).collect(),
+            limit: bound(query.limit.map(|it| it.rows))?,
+            offset: bound(query.limit.and_then(|it| it.offset))?,
         })
     }
+}
 
-    pub(super) fn fields(&mut self) -> Option<Vec<Named<Field>>> {
-        let groups = self.list(",", |parser| {
-            if let [_, dot, star, ..] = parser.reader.0
-                && dot.is(".")
-                && star.is("*")
-            {
-                parser.reader.0 = &parser.reader.0[2..];
+impl OnTable<'_> {
+    pub(super) fn fields(&self, results: &[ResultColumn]) -> Option<Vec<Field>> {
+        let mut fields = Vec::with_capacity(results.len());
+        for result in results {
+            match result.value() {
+                None => fields.extend((0..self.table.visible).map(Field::Column)),
+                Some(value) => {
+                    let constant = || self.term(value).map(Field::Constant);
+                    fields.push(self.column(value).map(Field::Column).or_else(constant)?);
+                }
             }
-            if parser.reader.take("*") {
-                let columns = parser.table.columns.iter().zip(0..parser.table.visible);
-                return Some(
-                    columns.map(|(it, at)| (Field::Column(at), Some(it.name.clone()))).collect(),
-                );
-            }
-            let field = match name(parser.reader.0.first()?) {
-                Some(_) => Field::Column(parser.column()?),
-                None => Field::Constant(parser.term()?),
-            };
-            Some(vec![(field, parser.alias()?)])
-        })?;
-        Some(groups.into_iter().flatten().collect())
+        }
+        Some(fields)
     }
 
-    fn alias(&mut self) -> Option<Option<String>> {
-        if self.reader.take("AS") { self.token()?.name().map(Some) } else { Some(None) }
-    }
-
-    fn aggregate(&mut self) -> Option<Aggregate> {
-        let aggregate = if self.reader.take("count ( *") || self.reader.take("count ( 1") {
-            Aggregate::CountAll
-        } else if self.reader.take("count (") {
-            match self.compared_column()? {
+    fn aggregate(&self, result: &ResultColumn) -> Option<Aggregate> {
+        let Node::Call(call) = self.tree.node(result.value()?) else { return None };
+        if self.tree.counts_rows(call) {
+            return Some(Aggregate::CountAll);
+        }
+        let ([argument], true) = (&call.arguments[..], call.is_plain()) else { return None };
+        match self.tree.name(call.name).to_ascii_lowercase().as_str() {
+            "count" => Some(match self.compared_column(*argument)? {
                 column if self.table.columns[column].may_read_null() => Aggregate::Count(column),
                 _ => Aggregate::CountAll,
+            }),
+            name @ ("min" | "max") => {
+                let column =
+                    self.column(*argument).filter(|at| can_compare(&self.table.columns[*at]))?;
+                Some(Aggregate::Extreme(column, name == "max"))
             }
-        } else {
-            let is_greatest = self.reader.take("max (");
-            (is_greatest || self.reader.take("min (")).then_some(())?;
-            let column = self.column().filter(|at| can_compare(&self.table.columns[*at]))?;
-            Aggregate::Extreme(column, is_greatest)
-        };
-        self.expect(")")?;
-        self.alias().map(|_| aggregate)
+            _ => None,
+        }
     }
 
-    /// As in SQLite, a number or an alias means a column of the result.
-    fn order_term(&mut self, fields: &[Named<Field>]) -> Option<OrderTerm> {
-        let is_qualified = self.reader.0.get(1).is_some_and(|next| next.is("."));
-        let field = match name(self.reader.0.first()?) {
-            Some(_) if is_qualified => None,
-            Some(name) => fields
-                .iter()
-                .find(|it| it.1.as_ref().is_some_and(|alias| alias.eq_ignore_ascii_case(&name)))
-                .inspect(|_| self.reader.0 = &self.reader.0[1..]),
-            None => match self.term()? {
-                Term::Literal(SqlValue::Integer(at @ 1..)) => Some(fields.get(at as usize - 1)?),
-                _ => return None,
-            },
-        };
-        let column = match field {
-            Some((Field::Column(column), _)) => *column,
-            Some(_) => return None,
-            None => self.column()?,
-        };
-        let is_descending = !self.reader.take("ASC") && self.reader.take("DESC");
-        let are_nulls_last =
-            !self.reader.take("NULLS FIRST") && (self.reader.take("NULLS LAST") || is_descending);
+    /// The column with true if it descends, and true if it has NULLs at the other end than usual.
+    fn order_term(&self, term: &OrderTerm) -> Option<((usize, bool), bool)> {
+        let column = self.column(term.value)?;
         let known = &self.table.columns[column];
-        let moves_nulls = are_nulls_last != is_descending && (known.is_nullable || known.is_real());
-        can_compare(known).then_some(OrderTerm { column, is_descending, moves_nulls })
+        let moves_nulls = term.moves_nulls && (known.is_nullable || known.is_real());
+        can_compare(known).then_some(((column, term.is_descending), moves_nulls))
     }
 }

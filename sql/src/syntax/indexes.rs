@@ -1,13 +1,13 @@
-//! `USING` in `CREATE INDEX`. SQLite sees it at most in a comment, which `sqlite_master` keeps.
+//! The words on indexes that SQLite lacks: `USING` in `CREATE INDEX`, and `ALTER INDEX`. SQLite sees
+//! `USING` at most in a comment, which `sqlite_master` keeps.
 
 use std::borrow::Cow;
 
-use quorate::schema::{IndexForm, NewIndex, Type};
+use quorate::schema::IndexForm;
 
-use crate::shape::Reader;
-use crate::tables::Table;
-use crate::tokens::Token;
-use crate::{Error, ErrorKind};
+use super::Tree;
+use super::reader::Reader;
+use crate::Error;
 
 const FORMS: [(&str, IndexForm); 2] =
     [("prefix", IndexForm::Prefix), ("spatial", IndexForm::Spatial)];
@@ -21,30 +21,11 @@ pub(crate) fn clause(form: IndexForm, is_comment: bool) -> String {
     }
 }
 
-/// Refuses a prefix index on a signed address. The schema's own refusal names no types of SQL.
-pub(crate) fn check_address(table: &Table, index: &NewIndex, form: IndexForm) -> Result<(), Error> {
-    let ty = |part: &(String, bool)| table.column(&part.0).map(|at| &table.columns[at].ty);
-    match index.parts.iter().map(ty).collect::<Vec<_>>()[..] {
-        [Some(Type::Signed(_))]
-        | [.., Some(Type::Signed(_)), Some(Type::Signed(_) | Type::Unsigned(_))]
-            if form == IndexForm::Prefix =>
-        {
-            let message = "a prefix index must end with TEXT, a BLOB, or an address and its prefix \
-                           length. Declare an address as UINT4 or BLOB, not INTEGER";
-            Err(Error::new(ErrorKind::Statement, message))
-        }
-        _ => Ok(()),
-    }
-}
-
 /// The statement for SQLite, with all offsets as they were, and the form that it asks for.
-pub(crate) fn split<'s>(
-    sql: &'s str,
-    tokens: &[Token<'_>],
-) -> Result<(Cow<'s, str>, IndexForm), Error> {
-    let mut reader = Reader(tokens);
+pub(crate) fn split<'s>(sql: &'s str, tree: &Tree<'_>) -> Result<(Cow<'s, str>, IndexForm), Error> {
+    let mut reader = Reader(&tree.tokens);
     let is_index = reader.take("CREATE INDEX") || reader.take("CREATE UNIQUE INDEX");
-    match reader.until(|rest| rest[0].is("(")) {
+    match reader.0.split(|token| token.is("(")).next().unwrap_or_default() {
         [.., using, word] if is_index && using.is("USING") => {
             let Some((_, form)) = FORMS.iter().find(|known| word.is(known.0)) else {
                 let note = "an index supports only USING prefix or USING spatial";
@@ -60,4 +41,17 @@ pub(crate) fn split<'s>(
         }
         _ => Ok((sql.into(), IndexForm::Values)),
     }
+}
+
+/// The index of `ALTER INDEX ... REBUILD`; none for another statement.
+pub(crate) fn rebuilt(tree: &Tree<'_>) -> Result<Option<String>, Error> {
+    let mut reader = Reader(&tree.tokens);
+    if !reader.take("ALTER INDEX main .") && !reader.take("ALTER INDEX") {
+        return Ok(None);
+    }
+    let name = reader.name()?;
+    if !reader.take("REBUILD") || !reader.0.is_empty() {
+        return Err(reader.unexpected().with_note("write ALTER INDEX name REBUILD"));
+    }
+    Ok(Some(name))
 }

@@ -1,0 +1,133 @@
+//! INSERT, UPDATE and DELETE.
+
+use super::super::{Assignment, Common, OnViolation, SourceId, SourceKind, Upsert, Verb, Write};
+use super::Parser;
+
+const ON_VIOLATION: [(&str, OnViolation); 5] = [
+    ("ABORT", OnViolation::Abort),
+    ("FAIL", OnViolation::Fail),
+    ("IGNORE", OnViolation::Ignore),
+    ("REPLACE", OnViolation::Replace),
+    ("ROLLBACK", OnViolation::Rollback),
+];
+
+impl Parser<'_> {
+    /// From behind the `WITH` clause, which has begun at `from` if there is one.
+    pub(super) fn write(&mut self, with: Vec<Common>, from: usize) -> Option<Write> {
+        let with_span = (self.at > from).then(|| self.since(from));
+        let (verb, on_violation) = self.verb()?;
+        let mut write = Write {
+            with,
+            with_span,
+            verb,
+            on_violation,
+            target: self.target()?,
+            columns: None,
+            rows: None,
+            assignments: Vec::new(),
+            from: Vec::new(),
+            filter: None,
+            cut: None,
+            upserts: Vec::new(),
+            returning: Vec::new(),
+            returning_span: None,
+        };
+        if verb == Verb::Insert {
+            write.columns = Some(self.column_names()?).filter(|names| !names.is_empty());
+        }
+        let start = self.mark();
+        if self.rows(&mut write).is_none() || !(self.is_at_end() || self.sees_clause_of_write()) {
+            // The session needs the clauses that follow, and SQLite can run the rest as it is.
+            self.skip(&start, Self::sees_clause_of_write);
+            write.rows = None;
+            write.assignments.clear();
+            write.from.clear();
+            write.filter = None;
+        }
+        write.cut = (!self.is_at_end()).then_some(self.at);
+        while verb == Verb::Insert && self.take_all(&["ON", "CONFLICT"]) {
+            write.upserts.push(self.upsert()?);
+        }
+        if self.take("RETURNING") {
+            let from = self.at;
+            write.returning = self.list(Self::result)?;
+            write.returning_span = Some(self.since(from));
+        }
+        self.is_at_end().then_some(write)
+    }
+
+    /// True before `RETURNING` or `ON CONFLICT`. A join may have a condition on a column `conflict`.
+    pub(super) fn sees_clause_of_write(&self) -> bool {
+        let is_upsert = self.sees("ON") && self.sees_ahead(1, "CONFLICT");
+        self.sees("RETURNING") || is_upsert && (self.sees_ahead(2, "(") || self.sees_ahead(2, "DO"))
+    }
+
+    /// Reads the words before the table's name.
+    fn verb(&mut self) -> Option<(Verb, OnViolation)> {
+        if self.take_all(&["REPLACE", "INTO"]) {
+            return Some((Verb::Insert, OnViolation::Replace));
+        }
+        if self.take_all(&["DELETE", "FROM"]) {
+            return Some((Verb::Delete, OnViolation::Abort));
+        }
+        let is_insert = self.take("INSERT");
+        (is_insert || self.take("UPDATE")).then_some(())?;
+        let on_violation = self.clause(&["OR"], |it| {
+            ON_VIOLATION.into_iter().find(|(word, _)| it.take(word)).map(|known| known.1)
+        })?;
+        match is_insert {
+            true => self.take("INTO").then_some((Verb::Insert, on_violation)),
+            false => Some((Verb::Update, on_violation)),
+        }
+    }
+
+    fn target(&mut self) -> Option<SourceId> {
+        let from = self.at;
+        let (schema, name) = self.qualified_name()?;
+        let alias = self.clause(&["AS"], |it| it.name().map(Some))?;
+        self.index_hint()?;
+        let id = self.add_source(from, SourceKind::Table { schema, name, arguments: None });
+        self.tree.sources[id.0].alias = alias;
+        Some(id)
+    }
+
+    /// Reads the clauses that give or choose the rows.
+    fn rows(&mut self, write: &mut Write) -> Option<()> {
+        match write.verb {
+            Verb::Insert if self.take_all(&["DEFAULT", "VALUES"]) => {
+                write.columns = Some(Vec::new())
+            }
+            Verb::Insert => write.rows = Some(self.query()?),
+            Verb::Update => {
+                self.expect("SET")?;
+                write.assignments = self.list(Self::assignment)?;
+                write.from = self.clause(&["FROM"], Self::joins)?;
+                write.filter = self.condition("WHERE")?;
+            }
+            Verb::Delete => write.filter = self.condition("WHERE")?,
+        }
+        Some(())
+    }
+
+    fn assignment(&mut self) -> Option<Assignment> {
+        let from = self.at;
+        let columns = if self.sees("(") { self.column_names()? } else { vec![self.name()?] };
+        self.take_any(&["=", "=="]).then_some(())?;
+        let value = self.clause_expression()?;
+        Some(Assignment { span: self.since(from), columns, value })
+    }
+
+    /// From behind `ON CONFLICT`.
+    fn upsert(&mut self) -> Option<Upsert> {
+        let target =
+            self.clause(&["("], |it| it.list(Self::order_term).filter(|_| it.take(")")))?;
+        // This condition chooses among partial indexes, and no index of a class is partial.
+        self.condition("WHERE")?;
+        if self.take_all(&["DO", "NOTHING"]) {
+            return Some(Upsert { target, assignments: Vec::new(), filter: None });
+        }
+        self.take_all(&["DO", "UPDATE", "SET"]).then_some(())?;
+        let assignments = self.list(Self::assignment)?;
+        Some(Upsert { target, assignments, filter: self.condition("WHERE")? })
+    }
+}
