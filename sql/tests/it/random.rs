@@ -3,6 +3,9 @@
 //! A seed makes a schema, its rows and a script. `cargo xtask sql` runs new seeds for an hour, and
 //! `cargo xtask sql --seed N` replays one and prints its statements.
 //!
+//! A second test runs each statement in another spelling too. That must give the same rows, and read
+//! as many records.
+//!
 //! The statements leave out only results that SQLite does not define, such as the order in which an
 //! UPDATE meets its rows, and values that a class refuses.
 #![allow(clippy::print_stdout, reason = "a replay shows its statements")]
@@ -11,7 +14,9 @@ mod dice;
 mod kinds;
 mod plain;
 mod queries;
+mod rewritten;
 mod shortcuts;
+mod spelling;
 mod tables;
 mod writes;
 
@@ -28,20 +33,29 @@ use tables::{Key, Table};
 const SEEDS_IN_CI: u64 = 60;
 const STATEMENTS: usize = 80;
 
-fn run(seed: u64, is_shown: bool) {
-    let dice = Dice::new(seed);
+#[derive(Clone, Copy)]
+struct Run {
+    seed: u64,
+    is_shown: bool,
+    respells: bool,
+}
+
+fn run(run: Run) {
+    let dice = Dice::new(run.seed);
+    let has_decimals = run.seed % 7 == 6;
     // With few types in a schema, each pair of them meets often.
     let types = dice.some(&kinds::KINDS.iter().collect::<Vec<_>>(), 6);
-    if seed % 3 == 2 {
-        return run_limited(seed, is_shown, &types, &dice);
+    let types = if has_decimals { vec![&kinds::DECIMAL] } else { types };
+    if run.seed % 3 == 2 {
+        return run_limited(run, &types, &dice);
     }
     let mut tables: Vec<Table> = ["a", "b", "c"].map(|name| Table::new(name, &types, &dice)).into();
-    let mut pair = Pair::new(seed, &tables, is_shown);
+    let mut pair = Pair::new(run, &tables);
     for table in &tables {
         pair.fill(table, &dice);
     }
     pair.fill_loose(&dice);
-    tables.push(Table::loose());
+    tables.extend((!has_decimals).then(Table::loose));
     let viewed = &tables[0];
     let view = Author { dice: &dice, tables: &tables }.derived(viewed);
     pair.both(&format!("CREATE TEMP VIEW v AS {}", view.replace(queries::PARAMETER, "")));
@@ -53,7 +67,11 @@ fn run(seed: u64, is_shown: bool) {
             0 => pair.control(dice.pick::<&str>(writes::CONTROL)),
             1..=3 => pair.write(table, &author.write(table)),
             sort => {
-                pair.both(&if sort < 12 { author.query() } else { author.shortcut() });
+                pair.both(&match sort {
+                    ..12 => author.query(),
+                    12 => author.rewritten(table),
+                    _ => author.shortcut(),
+                });
                 continue;
             }
         }
@@ -64,9 +82,9 @@ fn run(seed: u64, is_shown: bool) {
 
 /// Ordered and limited queries on one larger table. Some shortcuts are only for sessions without
 /// temporary tables, so that of the odd values comes late.
-fn run_limited(seed: u64, is_shown: bool, types: &[&'static kinds::Kind], dice: &Dice) {
+fn run_limited(run: Run, types: &[&'static kinds::Kind], dice: &Dice) {
     let tables = [Table::new("a", types, dice).with_many_rows(dice)];
-    let (table, mut pair) = (&tables[0], Pair::new(seed, &tables, is_shown));
+    let (table, mut pair) = (&tables[0], Pair::new(run, &tables));
     pair.fill(table, dice);
     let author = Author { dice, tables: &tables };
     for step in 0..2 * STATEMENTS {
@@ -84,15 +102,16 @@ fn run_limited(seed: u64, is_shown: bool, types: &[&'static kinds::Kind], dice: 
                  WHERE id = {id}"
             ),
             2 => author.claim(table),
-            3..12 => author.plain(table),
+            3..11 => author.plain(table),
+            11..14 => author.rewritten(table),
             _ => author.limited(table),
         };
         if is_late || !sql.contains("FROM x") {
             pair.both(&sql);
         }
-        // The name of a schema leaves a query to SQLite's machine.
-        if !is_late && sql.contains("FROM a p") && !sql.contains("FROM x") {
-            pair.both(&sql.replace("FROM a p", "FROM main.a p"));
+        // A constant condition leaves a query to SQLite's machine.
+        if !is_late && sql.contains("FROM a p WHERE") && !sql.contains("FROM x") {
+            pair.both(&sql.replace("FROM a p WHERE", "FROM a p WHERE 1 AND"));
         }
     }
 }
@@ -100,12 +119,14 @@ fn run_limited(seed: u64, is_shown: bool, types: &[&'static kinds::Kind], dice: 
 struct Pair {
     seed: u64,
     is_shown: bool,
+    /// It chooses other spellings, if the run wants them.
+    speller: Option<Dice>,
     ours: Session,
     theirs: rusqlite::Connection,
 }
 
 impl Pair {
-    fn new(seed: u64, tables: &[Table], is_shown: bool) -> Pair {
+    fn new(Run { seed, is_shown, respells }: Run, tables: &[Table]) -> Pair {
         let classes: String = tables.iter().map(Table::class).collect();
         let definitions: String = tables.iter().map(Table::definition).collect();
         if is_shown {
@@ -116,6 +137,7 @@ impl Pair {
         for name in ["instant", "time_of_day"] {
             theirs.create_collation(name, kinds::by_meaning).unwrap();
         }
+        theirs.create_collation("by_value", kinds::by_value).unwrap();
         theirs.execute_batch("PRAGMA automatic_index = OFF").unwrap();
         theirs.execute_batch("CREATE TABLE target (n INTEGER, _ref TEXT)").unwrap();
         theirs.execute_batch(&definitions).unwrap();
@@ -123,7 +145,7 @@ impl Pair {
             let place = ask(&mut ours, &format!("INSERT INTO target VALUES ({n}) RETURNING _ref"));
             theirs.execute("INSERT INTO target VALUES (?, ?)", (n, place)).unwrap();
         }
-        Pair { seed, is_shown, ours, theirs }
+        Pair { seed, is_shown, speller: respells.then(|| Dice::new(seed)), ours, theirs }
     }
 
     fn fill(&mut self, table: &Table, dice: &Dice) {
@@ -184,6 +206,7 @@ impl Pair {
     fn both(&mut self, sql: &str) {
         self.show(sql);
         let (text, values) = self.with_parameters(sql);
+        self.respell(&text, &values);
         let our = self.ours.query(&text, &values).and_then(|rows| {
             let changed = rows.changed_rows().unwrap_or(0);
             Ok((rows.into_vec()?, changed))
@@ -209,11 +232,49 @@ impl Pair {
         }
     }
 
+    /// Under an odd seed the parameters have names, and equal values share one.
     fn with_parameters(&mut self, sql: &str) -> (String, Vec<SqlValue<'static>>) {
-        let pieces: Vec<&str> = sql.split(queries::PARAMETER).collect();
+        let mut text = String::new();
+        let mut literals = Vec::new();
+        for (at, piece) in sql.split(queries::PARAMETER).enumerate() {
+            if at % 2 == 0 {
+                text += piece;
+            } else if self.seed.is_multiple_of(2) {
+                literals.push(piece);
+                text += "?";
+            } else {
+                literals.extend((!literals.contains(&piece)).then_some(piece));
+                text += &format!(":v{}", literals.iter().position(|it| *it == piece).unwrap());
+            }
+        }
         let evaluate = |value| self.theirs.run(&format!("SELECT {value}")).unwrap().0[0][0].clone();
-        let values = pieces.iter().skip(1).step_by(2).map(evaluate).collect();
-        (pieces.iter().step_by(2).copied().collect::<Vec<_>>().join("?"), values)
+        (text, literals.into_iter().map(evaluate).collect())
+    }
+
+    /// Runs a statement in two spellings. A write needs a transaction that can take it back.
+    fn respell(&mut self, sql: &str, values: &[SqlValue<'_>]) {
+        let Some(dice) = &self.speller else { return };
+        let other = spelling::respelled(sql, dice);
+        let is_query =
+            sql.trim_start_matches(queries::ORDERED).trim_start().starts_with(['S', 'W']);
+        if sql.starts_with("CREATE") || !is_query && self.ours.in_transaction() {
+            return;
+        }
+        self.show(&format!("-- also {other:?}"));
+        let [usual, respelled] = [sql, &other].map(|text| {
+            if !is_query {
+                self.ours.run("BEGIN").unwrap();
+            }
+            let before = self.ours.rows_read();
+            let rows = self.ours.query(text, values).and_then(|rows| rows.into_vec());
+            let records = self.ours.rows_read() - before;
+            if !is_query && self.ours.in_transaction() {
+                self.ours.run("ROLLBACK").unwrap();
+            }
+            (rows.map(|rows| comparable(sql, rows)).map_err(|error| error.kind()), records)
+        });
+        let seed = self.seed;
+        assert!(usual == respelled, "seed {seed}: {sql}\n{usual:?}\n{other}\n{respelled:?}");
     }
 
     /// The rows and the count of changes; none for a violated constraint.
@@ -264,21 +325,30 @@ fn comparable(sql: &str, rows: Rows) -> Vec<String> {
     rows
 }
 
-mod slow {
-    use super::*;
+/// Runs the seeds of CI, or those that the environment asks for.
+fn run_seeds(respells: bool) {
+    let number = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().expect(name));
+    let first = number("QUORATE_SQL_SEED");
+    let Some(minutes) = number("QUORATE_SQL_MINUTES") else {
+        let seeds = first.map_or(0..SEEDS_IN_CI, |seed| seed..seed + 1);
+        return seeds.for_each(|seed| run(Run { seed, is_shown: first.is_some(), respells }));
+    };
+    let first = first.unwrap_or(0);
+    let end = Instant::now() + Duration::from_secs(minutes * 60);
+    let seeds = (first..).take_while(|_| Instant::now() < end);
+    let seeds = seeds.map(|seed| run(Run { seed, is_shown: false, respells })).count();
+    let judge = if respells { "their other spellings" } else { "SQLite" };
+    println!("{seeds} seeds from {first} on agree with {judge}");
+}
 
+mod slow {
     #[test]
     fn random_statements_give_what_sqlite_gives() {
-        let number = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().expect(name));
-        let (first, minutes) = (number("QUORATE_SQL_SEED"), number("QUORATE_SQL_MINUTES"));
-        let Some(minutes) = minutes else {
-            return first.map_or(0..SEEDS_IN_CI, |seed| seed..seed + 1).for_each(|seed| {
-                run(seed, first.is_some());
-            });
-        };
-        let (first, end) = (first.unwrap_or(0), Instant::now() + Duration::from_secs(minutes * 60));
-        let seeds =
-            (first..).take_while(|_| Instant::now() < end).map(|seed| run(seed, false)).count();
-        println!("{seeds} seeds from {first} on agree with SQLite");
+        super::run_seeds(false);
+    }
+
+    #[test]
+    fn another_spelling_gives_the_same_rows_from_as_many_records() {
+        super::run_seeds(true);
     }
 }

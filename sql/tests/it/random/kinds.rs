@@ -44,6 +44,8 @@ const INSTANTS: &[&str] = &[
     "'1970-01'",
     "'2024-02-29 '",
     "'9999-12-31'",
+    "'2024'",
+    "'20240301'",
     "2024",
 ];
 
@@ -56,7 +58,7 @@ const fn kind(
     Kind { field, column, collation: "", values, near }
 }
 
-const fn dated(collation: &'static str, kind: Kind) -> Kind {
+const fn collated(collation: &'static str, kind: Kind) -> Kind {
     Kind { collation, ..kind }
 }
 
@@ -69,6 +71,17 @@ pub(super) const LOOSE: Kind = kind(
     "",
     &["NULL", "1", "'1'", "'01'", "1.5", "2", "2.0", "10", "'!'", "'a'", "'A'", "'RED'", "x'61'"],
     TEXTS,
+);
+
+/// It is refused beside most other types, so it has schemas of its own.
+pub(super) const DECIMAL: Kind = collated(
+    "COLLATE by_value",
+    kind(
+        "decimal",
+        "DECIMAL_TEXT",
+        &["'-30'", "'-2.500'", "'0.10'", "'2'", "'9.50'", "'10'", "'100.00'"],
+        &["'9.5'", "'2.0'", "'1e2'", "'20'", "'-3'", "'0.1000000001'"],
+    ),
 );
 
 pub(super) const KINDS: &[Kind] = &[
@@ -109,26 +122,33 @@ pub(super) const KINDS: &[Kind] = &[
     kind("binary", "BLOB", BYTES, NEAR_BYTES),
     kind("binary<2>", "BLOB", BYTES, NEAR_BYTES),
     kind("blob", "BLOB", BYTES, NEAR_BYTES),
-    dated(
-        "COLLATE instant",
-        kind("date", "DATE", &["'1969-12-31'", "'2024-02-29'", "'2024-03-01'"], INSTANTS),
+    kind(
+        "uuid",
+        "TEXT",
+        &["'00000000-0000-0000-0000-000000000005'", "'abcdef01-0000-4000-8000-00000000000a'"],
+        &["'abcdef'", "'ffffffff-ffff-ffff-ffff-ffffffffffff'", "5"],
     ),
-    dated(
+    // `BLOB` keeps SQLite from making a number of a year, or text of a number.
+    collated(
+        "COLLATE instant",
+        kind("date", "DATE BLOB", &["'1969-12-31'", "'2024-02-29'", "'2024-03-01'"], INSTANTS),
+    ),
+    collated(
         "COLLATE instant",
         kind(
             "datetime",
-            "DATETIME",
+            "DATETIME BLOB",
             &["'1969-12-31 23:59:59.500000'", "'2024-02-29 00:00:00'", "'2024-02-29 13:05:00'"],
             INSTANTS,
         ),
     ),
-    dated(
+    collated(
         "COLLATE time_of_day",
         kind(
             "time",
-            "TIME",
+            "TIME BLOB",
             &["'00:00:00'", "'13:05:00'", "'13:05:00.500000'"],
-            &["'13:05'", "'13:'", "'25:00'", "13"],
+            &["'13:05'", "'13:'", "'25:00'", "'13'", "13"],
         ),
     ),
     kind("Color", "TEXT", &["'red'", "'Blue'", "'Inf'", "'a'"], &["0", "1", "'RED'", "9e999"]),
@@ -177,6 +197,11 @@ pub(super) const ODD: &[&str] = &[
 
 pub(super) const PATTERNS: &[&str] =
     &["'a%'", "'A_'", "'1%'", "'a*'", "'é*'", "'r*'", "'!*'", "'%'", "'ab'", "1", "NULL", "''"];
+
+/// The order of the decimals above, which doubles can tell apart.
+pub(super) fn by_value(a: &str, b: &str) -> Ordering {
+    a.parse::<f64>().unwrap().total_cmp(&b.parse().unwrap())
+}
 
 /// The order of the dates and times above: that of their bytes, once each has one spelling.
 pub(super) fn by_meaning(a: &str, b: &str) -> Ordering {

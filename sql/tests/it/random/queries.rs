@@ -217,7 +217,9 @@ impl<'a> Author<'a> {
     }
 
     pub(super) fn constant(&self, kind: &Kind) -> String {
-        let values = *self.dice.pick(&[kind.values, kind.values, kind.values, kind.near, ODD]);
+        let has_decimals = self.tables[0].columns[1].kind.field == "decimal";
+        let odd = if has_decimals { &["NULL"] } else { ODD };
+        let values = *self.dice.pick(&[kind.values, kind.values, kind.values, kind.near, odd]);
         let value = *self.dice.pick(values);
         // A parameter has no affinity or collation, so it can stand for a plain value only.
         let is_plain = !value.contains('(') && !value.contains("COLLATE");

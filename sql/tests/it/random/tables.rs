@@ -46,7 +46,8 @@ impl Table {
         let key = *dice.pick(&[Key::Numbered, Key::Numbered, Key::Hashed, Key::Autoid, Key::None]);
         let mut columns = vec![Column::plain("id", &ID, true)];
         for at in 0..3 + dice.below(3) {
-            let kind = if dice.one_in(5) { &STRING } else { *dice.pick(kinds) };
+            let kind = *dice.pick(kinds);
+            let kind = if dice.one_in(5) && kind.field != "decimal" { &STRING } else { kind };
             columns.push(Column {
                 is_nullable: !dice.one_in(3) || kind.field.starts_with("ref"),
                 has_default: kind.values.contains(&"2") && dice.one_in(3),
@@ -159,7 +160,8 @@ impl Table {
             let may_end_with_key = index.is_tree
                 && !index.is_unique
                 && self.key != Key::None
-                && index.parts.iter().all(|part| part.0 != 0);
+                && index.parts.iter().all(|part| part.0 != 0)
+                && self.columns[1].kind.field != "decimal";
             let end = if may_end_with_key && at != 2 { " then id" } else { "" };
             text += &format!("  {unique}{sort}<{parts}> {name}{end};\n");
         }
