@@ -169,7 +169,7 @@ fn plan_with(
             names.join(", ")
         )
     });
-    let older = crate::define::of_older_releases(data, schema).filter(|_| plan.has_changes());
+    let older = of_older_releases(data, schema).filter(|_| plan.has_changes());
     let own = if plan.diff.is_applicable() { plan.warnings.clone() } else { Vec::new() };
     let warnings = other_name.into_iter().chain(kept).chain(older.map(str::to_owned)).chain(own);
     (plan, warnings.collect())
@@ -187,4 +187,12 @@ fn durations(text: &str) -> Vec<(String, String)> {
         all.extend(class.zip(field).map(|(class, field)| (class.to_owned(), field.to_owned())));
     }
     all
+}
+
+/// The warning for a schema's first `decimal` or `uuid`.
+pub(crate) fn of_older_releases(from: &Dictionary, to: &Dictionary) -> Option<&'static str> {
+    (to.has_text_types() && !from.has_text_types()).then_some(
+        "releases before 0.3 cannot read a database with a decimal or uuid column. If you still \
+         run their guests, commands or backups, upgrade those",
+    )
 }

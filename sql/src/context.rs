@@ -9,9 +9,9 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use quorate::{Access, BeginError, Client, Connection, Handle, Isolation, Transaction, Value};
 use self_cell::{MutBorrow, self_cell};
 
+use crate::error::engine;
 use crate::interrupt::Interrupt;
 use crate::rowid::Rowids;
-use crate::transaction::engine;
 use crate::write::Writing;
 use crate::{Error, ErrorKind};
 

@@ -8,21 +8,20 @@
 mod all_rows;
 mod query;
 mod recognise;
-mod whole_table;
 
 use std::rc::Rc;
 
 use quorate::schema::Type;
 use quorate::{Handle, Record, Transaction, Value};
 
-use crate::change::OwnedRow;
 use crate::context::Context;
 use crate::convert::{integer, read};
 use crate::rowid::LastRow;
 use crate::syntax::OnViolation;
 use crate::tables::Table;
+use crate::value::OwnedRow;
 use crate::write::{Target, Writing};
-use crate::{Error, Session, SqlValue, numeric};
+use crate::{SqlValue, numeric};
 pub(crate) use query::Running;
 use query::{Query, Run};
 pub(crate) use recognise::Recogniser;
@@ -34,16 +33,16 @@ const SUM_MAX: u64 = 1 << 62;
 /// The most parts of a key.
 const PARTS_MAX: usize = 4;
 /// A larger row is left to SQLite, which has the limits on values.
-const ROW_BYTES_MAX: u64 = 1 << 20;
+pub(crate) const ROW_BYTES_MAX: u64 = 1 << 20;
 
 pub(crate) struct Direct {
-    table: Rc<Table>,
-    work: Work,
+    pub(crate) table: Rc<Table>,
+    pub(crate) work: Work,
     /// The columns of `RETURNING`.
     returning: Vec<usize>,
 }
 
-enum Work {
+pub(crate) enum Work {
     Select(Key, Vec<usize>),
     Query(Rc<Query>),
     Update(Key, Vec<Set>),
@@ -56,7 +55,7 @@ enum Work {
 }
 
 /// A unique index, and a term for each of its parts.
-struct Key {
+pub(crate) struct Key {
     index: usize,
     terms: Vec<Term>,
     /// Its first value is the only parameter of the terms.
@@ -64,20 +63,20 @@ struct Key {
 }
 
 #[derive(Clone, PartialEq)]
-enum Term {
+pub(crate) enum Term {
     Parameter(usize),
     Literal(SqlValue<'static>),
 }
 
 /// `column = term`, or with a sign `column = column + sign * term`.
-struct Set {
+pub(crate) struct Set {
     column: usize,
     sign: Option<i8>,
     term: Term,
 }
 
 /// What a write did.
-enum Wrote {
+pub(crate) enum Wrote {
     Nothing,
     Inserted,
     Added(Handle),
@@ -101,7 +100,7 @@ impl Key {
     /// True if the values have the types of the key's columns, so that SQLite need not convert.
     /// A query must be brief, and on the same table: another may have pending autoids.
     #[inline]
-    fn fits(&self, table: &Table, values: &[SqlValue<'_>]) -> bool {
+    pub(crate) fn fits(&self, table: &Table, values: &[SqlValue<'_>]) -> bool {
         let Key { index, terms, query } = self;
         if let Some(query) = query {
             return query.table.class == table.class && query.is_brief(values);
@@ -121,7 +120,7 @@ impl Direct {
     }
 
     /// The row of a key. The outer none gives up.
-    fn find<'t>(
+    pub(crate) fn find<'t>(
         &self,
         Key { index, terms, .. }: &Key,
         transaction: &'t Transaction<'_>,
@@ -165,7 +164,7 @@ impl Direct {
     }
 
     #[inline]
-    fn copy(&self, record: &Record<'_>, columns: &[usize]) -> OwnedRow {
+    pub(crate) fn copy(&self, record: &Record<'_>, columns: &[usize]) -> OwnedRow {
         columns.iter().map(|at| shown(&self.table, record, *at).into_owned()).collect()
     }
 
@@ -189,7 +188,11 @@ impl Direct {
     }
 
     /// A value for each field of a new record.
-    fn row(&self, terms: &[Option<Term>], values: &[SqlValue<'_>]) -> Option<Vec<Value>> {
+    pub(crate) fn row(
+        &self,
+        terms: &[Option<Term>],
+        values: &[SqlValue<'_>],
+    ) -> Option<Vec<Value>> {
         let table = &*self.table;
         let mut row = Vec::new();
         row.resize_with(table.class().fields.len(), || Value::Null);
@@ -207,7 +210,7 @@ impl Direct {
         Some(row)
     }
 
-    fn write(
+    pub(crate) fn write(
         &self,
         (target, context): (Target<'_>, &Context),
         values: &[SqlValue<'_>],
@@ -310,7 +313,7 @@ impl Direct {
     }
 
     /// An estimate of the memory that the row takes until its commit.
-    fn bytes(&self, values: &[SqlValue<'_>]) -> Option<u64> {
+    pub(crate) fn bytes(&self, values: &[SqlValue<'_>]) -> Option<u64> {
         let length = |term: &Term| crate::memory::length(term.of(values));
         let given: u64 = match &self.work {
             Work::Insert(terms, _) => terms.iter().flatten().map(length).sum(),
@@ -326,7 +329,7 @@ impl Direct {
 
 /// The value of a visible column.
 #[inline]
-fn shown<'r>(table: &Table, record: &'r Record<'_>, at: usize) -> SqlValue<'r> {
+pub(crate) fn shown<'r>(table: &Table, record: &'r Record<'_>, at: usize) -> SqlValue<'r> {
     let column = &table.columns[at];
     match column.spot.as_ref().and_then(|spot| spot.number(record)) {
         Some(number) if !column.is_numeric => number,
@@ -347,164 +350,4 @@ fn sum(old: &SqlValue<'_>, sign: i8, term: &SqlValue<'_>) -> Option<SqlValue<'st
         _ => None,
     };
     Some((real(old)? + f64::from(sign) * real(term)?).into())
-}
-
-impl Session {
-    /// True if the current statement takes microseconds with these values, and waits for nothing.
-    #[doc(hidden)]
-    pub fn is_brief(&self, values: &[SqlValue<'_>]) -> bool {
-        let prepared = self.cache.current();
-        let Some(Direct { table, work, .. }) = &prepared.kept.direct else { return false };
-        let fits = |key: &Key| key.fits(table, values);
-        let is_inside = self.explicit.is_some();
-        let may_reserve = is_inside && table.class().autoid.is_some();
-        values.len() == prepared.description.parameters.len()
-            && !may_reserve
-            && prepared.assumptions.is_empty()
-            && match work {
-                Work::Select(key, _) => fits(key),
-                Work::Query(query) => query.is_brief(values),
-                Work::UpdateAll(_) | Work::DeleteAll => false,
-                _ if !is_inside || self.may_lag => false,
-                Work::Update(key, _) | Work::Delete(key) => fits(key),
-                Work::Insert(..) => true,
-            }
-    }
-
-    /// As [`Session::is_brief`], for a write that [`Session::write_deferred`] is to run.
-    #[doc(hidden)]
-    pub fn is_brief_until_commit(&self, values: &[SqlValue<'_>]) -> bool {
-        let prepared = self.cache.current();
-        let Some(direct @ Direct { table, work, .. }) = &prepared.kept.direct else { return false };
-        values.len() == prepared.description.parameters.len()
-            && direct.bytes(values).is_some()
-            && prepared.assumptions.is_empty()
-            && match work {
-                Work::Select(..) | Work::Query(_) | Work::UpdateAll(_) | Work::DeleteAll => false,
-                Work::Update(key, _) | Work::Delete(key) => key.fits(table, values),
-                // A given autoid may have to be reserved, which is a commit of its own.
-                Work::Insert(terms, _) => table.class().autoid.is_none_or(|autoid| {
-                    let mut columns = terms.iter().zip(&table.columns);
-                    columns.all(|(term, it)| term.is_none() || it.field() != autoid.0 as usize)
-                }),
-            }
-    }
-
-    /// The rows of the current query, unless SQLite must run it.
-    #[inline]
-    pub(crate) fn read_directly(&self, values: &[SqlValue<'_>]) -> Option<Vec<OwnedRow>> {
-        let direct = self.cache.current().kept.direct.as_ref()?;
-        let Work::Select(key, columns) = &direct.work else { return None };
-        let open = self.context.use_open().ok()?;
-        let Some((_, record)) = direct.find(key, open.transaction(), values)? else {
-            return Some(Vec::new());
-        };
-        (record.view().image().len() as u64 <= ROW_BYTES_MAX)
-            .then(|| vec![direct.copy(&record, columns)])
-    }
-
-    /// A run of the current query, unless SQLite must run it.
-    #[inline]
-    pub(crate) fn start_directly(&self, values: &[SqlValue<'_>]) -> Option<Running> {
-        let Work::Query(query) = &self.cache.current().kept.direct.as_ref()?.work else {
-            return None;
-        };
-        Running::start(query, &self.context, values)
-    }
-
-    /// How many rows the current write has changed, and the row that it returns, unless SQLite
-    /// must run it.
-    pub(crate) fn write_directly(
-        &mut self,
-        transaction: &Transaction<'_>,
-        values: &[SqlValue<'_>],
-    ) -> Option<(u64, Option<OwnedRow>)> {
-        let direct = self.cache.current().kept.direct.as_ref()?;
-        let target = Target { table: &direct.table, transaction, rowids: &self.context.rowids };
-        if let Work::UpdateAll(_) | Work::DeleteAll = direct.work {
-            self.explicit.iter_mut().for_each(|explicit| explicit.has_read = true);
-            return Some((direct.write_all((target, &self.context), values)?, None));
-        }
-        let bytes = direct.bytes(values)?;
-        let wrote = match &mut self.explicit {
-            None => direct.write((target, &self.context), values, true)?,
-            Some(explicit) => {
-                let mut uncommitted = self.context.uncommitted.borrow_mut();
-                let before = (uncommitted.bytes(), transaction.writes());
-                let has_room = uncommitted.meter.add(bytes).ok();
-                let wrote = has_room.and_then(|()| {
-                    direct.write((target, &self.context), values, explicit.may_add())
-                });
-                if transaction.writes() <= before.1 {
-                    uncommitted.lower_to(before.0);
-                }
-                match wrote.as_ref()? {
-                    Wrote::Inserted => {}
-                    Wrote::Added(handle) => explicit.added.push(*handle),
-                    Wrote::Nothing | Wrote::Changed(_) => explicit.has_read = true,
-                }
-                wrote?
-            }
-        };
-        Some(match wrote {
-            Wrote::Nothing => (0, None),
-            Wrote::Changed(returned) => (1, returned),
-            Wrote::Inserted | Wrote::Added(_) => (1, None),
-        })
-    }
-
-    /// Runs a statement once for each row of parameters, until one fails, and gives the number of
-    /// changed rows. Inside `BEGIN` plain INSERTs are made together, which is faster; outside, each
-    /// run commits by itself. Errors as [`Session::query`].
-    pub fn execute_many(&mut self, sql: &str, rows: &[Vec<SqlValue<'_>>]) -> Result<u64, Error> {
-        let Some((first, rest)) = rows.split_first() else { return Ok(0) };
-        let mut changed = self.execute(sql, first)?;
-        let together = self.insert_together(rest).unwrap_or(0);
-        self.context.pause();
-        for row in &rest[together..] {
-            if self.context.interrupt.is_due() {
-                return Err(
-                    Error::interrupted().with_note("its earlier executions were not undone")
-                );
-            }
-            changed += self.execute(sql, row)?;
-        }
-        Ok(changed + together as u64)
-    }
-
-    /// Inserts the rows before the first unusual one, and gives their number.
-    fn insert_together(&self, rows: &[Vec<SqlValue<'_>>]) -> Option<usize> {
-        let prepared = self.cache.current();
-        let direct = prepared.kept.direct.as_ref().filter(|_| self.explicit.is_some())?;
-        let (table, class) = (&*direct.table, direct.table.class());
-        let Work::Insert(terms, _) = &direct.work else { return None };
-        let open = self.context.use_open().ok().filter(|_| class.autoid.is_none())?;
-        let (transaction, rowids) = (open.transaction(), &self.context.rowids);
-        let mut uncommitted = self.context.uncommitted.borrow_mut();
-        let (bytes, first) = (uncommitted.bytes(), transaction.next_id());
-        let made = rows.iter().enumerate().map_while(|(step, values)| {
-            self.context.interrupt.at_step(step).ok()?;
-            (values.len() == prepared.description.parameters.len()).then_some(())?;
-            uncommitted.meter.add(direct.bytes(values)?).ok()?;
-            direct.row(terms, values)
-        });
-        let names: Vec<&str> = class.fields.iter().map(|field| field.name.as_str()).collect();
-        let writes = transaction.writes();
-        // The row that fails runs again by itself, and so does one that needs a number.
-        let _ = transaction.insert_many(&class.name, &names, made);
-        let count = transaction.writes() - writes;
-        if count < rows.len() {
-            let kept: u64 = rows[..count].iter().filter_map(|row| direct.bytes(row)).sum();
-            uncommitted.lower_to(bytes + kept);
-        }
-        let last = count.checked_sub(1)?;
-        let target = Target { table, transaction, rowids };
-        let key = direct.row(terms, &rows[last]).and_then(|row| target.row_key(&row));
-        let (id, creation) = (first + last as u64, quorate::Reference::PROVISIONAL);
-        let handle = Handle::from_reference(table.class, quorate::Reference { id, creation });
-        rowids.last.set(key.map_or(LastRow::Awaited(handle), LastRow::Known));
-        self.count(count as u64);
-        self.context.counters.changes.set(Some(1));
-        Some(count)
-    }
 }

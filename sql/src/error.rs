@@ -221,3 +221,7 @@ pub(crate) fn internal(error: rusqlite::Error) -> Error {
     }
     Error::new(ErrorKind::Internal, format!("SQLite failed: {error}"))
 }
+
+pub(crate) fn engine(error: impl Into<quorate::Error>) -> Error {
+    error.into().into()
+}

@@ -13,18 +13,17 @@ use quorate::{Access, Database, Isolation};
 use rusqlite::Connection;
 use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
 
-use crate::change::OwnedRow;
 use crate::context::{Context, Open};
 use crate::decimal::Mode;
-use crate::error::internal;
+use crate::error::{engine, internal};
 use crate::guard::{STEPS_PER_LOOK, VOLATILE, add_functions};
 use crate::memory::{self, Meter};
 use crate::plan::Planning;
 use crate::sqlite::{IS_VOLATILE, READS_VIEW, Statement, add_stored_function};
 use crate::syntax::{Body, Tree};
 use crate::tables::Tables;
-use crate::transaction::engine;
 use crate::typing::{Other, Surroundings, type_statement};
+use crate::value::OwnedRow;
 use crate::{Column, Error, ErrorKind, Params, SqlValue, vtab};
 
 /// A connection to a file, which also reads the classes of a database.

@@ -37,94 +37,79 @@ mod manual {}
 mod addresses;
 mod allowance;
 mod apply;
-mod atomic;
-mod attempts;
 mod bounds;
 mod calendar;
 mod casefold;
-mod catalog;
-mod change;
-mod complete;
-mod confined;
 mod context;
 mod convert;
 mod decimal;
 mod declared;
-mod deferred;
-mod define;
 mod direct;
-mod driver;
 mod edit;
 mod error;
 mod expiry;
 mod file;
-mod freshness;
 mod functions;
 mod guard;
 mod interrupt;
 mod json;
-mod lent;
 mod matching;
 mod memory;
 mod nearest;
 mod numeric;
 mod plan;
-mod pragmas;
-mod prepare;
 mod rewrite;
 mod rowid;
-mod rows;
 mod series;
 mod session;
 mod sqlite;
 mod status;
 mod syntax;
 mod tables;
-mod transaction;
 mod turns;
 mod typing;
-mod undo;
 mod value;
 mod vtab;
 mod walk;
 mod write;
 
 #[doc(hidden)]
+pub use addresses::address_value;
+#[doc(hidden)]
 pub use allowance::Allowance;
 #[doc(hidden)]
-pub use confined::Carried;
+pub use apply::{Planned, Records, SchemaApply, plan_schema};
 #[doc(hidden)]
 pub use context::Own;
 #[doc(hidden)]
-pub use convert::declared_type;
+pub use convert::{boolean_word, declared_type};
 pub use convert::{to_sql, to_value};
-#[doc(hidden)]
-pub use deferred::{Completed, Deferred, Incomplete, Unconfirmed};
-#[doc(hidden)]
-pub use driver::Batch;
 pub use error::{Error, ErrorKind};
 #[doc(hidden)]
 pub use file::{FileSession, FileStatement};
-#[doc(hidden)]
-pub use freshness::FRESHNESS_WORDS;
 pub use interrupt::InterruptHandle;
 #[doc(hidden)]
 pub use numeric::expect_exact;
-pub use prepare::{Description, StatementKind};
-pub use rowid::AwaitedRow;
-pub use rows::{Column, Row, Rows};
 #[doc(hidden)]
 pub use series::{Series, Values};
 pub use session::Session;
+pub use session::compile::prepare::{Description, StatementKind};
+#[doc(hidden)]
+pub use session::confined::Carried;
+#[doc(hidden)]
+pub use session::freshness::FRESHNESS_WORDS;
+#[doc(hidden)]
+pub use session::run::deferred::{Completed, Deferred, Incomplete, Unconfirmed};
+#[doc(hidden)]
+pub use session::run::driver::Batch;
+pub use session::run::rowid::AwaitedRow;
+pub use session::run::rows::{Row, Rows};
 pub use syntax::{is_complete, quote_name, split};
-pub use tables::{IndexInfo, TableInfo};
+#[doc(hidden)]
+pub use tables::declared_text_type;
+pub use tables::{Column, IndexInfo, TableInfo};
+#[doc(hidden)]
+pub use typing::Compared;
 pub use value::{Params, SqlValue};
 #[doc(hidden)]
 pub use vtab::drop_modules;
-#[doc(hidden)]
-pub use {addresses::address_value, convert::boolean_word, typing::Compared};
-#[doc(hidden)]
-pub use {
-    apply::{Planned, Records, SchemaApply, plan_schema},
-    tables::declared_text_type,
-};

@@ -10,9 +10,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use quorate::{CommitError, DatabaseParams};
 
+use crate::error::engine;
 use crate::sqlite::Argument;
 use crate::syntax::OnViolation;
-use crate::transaction::engine;
 use crate::write::{Target, Writing};
 use crate::{Error, ErrorKind, SqlValue, allowance, status};
 

@@ -10,7 +10,6 @@
 //! * Statistics decide between plans, and never what a plan gives.
 //! * SQLite compares a `uint8` from 2^63 on rounded, so the cursor checks such equalities too.
 
-mod automatic;
 mod cost;
 mod derived;
 mod early;
@@ -26,13 +25,12 @@ use quorate::schema::Type;
 use crate::bounds::is_exact_limit;
 use crate::tables::{Table, TableColumn};
 use crate::walk::filter::{Check, Key};
-pub(crate) use automatic::WideColumns;
 use cost::{Estimator, POINT};
 pub(crate) use derived::Derived;
 pub(crate) use early::Ordered;
 use order::Given;
 pub(crate) use rowids::{Rowids, column_of_rowid};
-pub(crate) use statistics::{Assumptions, Planning, Statistics, Survey};
+pub(crate) use statistics::{Assumptions, Planning, Statistics, Survey, WideColumns, follow};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Operator {

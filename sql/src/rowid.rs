@@ -4,12 +4,12 @@
 //! the program reads it, so that a program that never does reserves no numbers.
 
 use std::cell::{Cell, RefCell};
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{OnceLock, Weak};
 
 use quorate::{Committed, Handle};
 
+use crate::Error;
 use crate::context::Context;
-use crate::{Error, Session};
 
 /// The last inserted row of a session.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -21,26 +21,12 @@ pub(crate) enum LastRow {
     Awaited(Handle),
 }
 
-/// A row that has no rowid yet, from [`Session::awaited_row`]. [`Session::rowid_of`] gives that,
-/// also after other inserts and after the commit.
-#[derive(Clone, Debug)]
-pub struct AwaitedRow {
-    handle: Handle,
-    rowid: Arc<OnceLock<i64>>,
-}
-
-impl PartialEq for AwaitedRow {
-    fn eq(&self, other: &AwaitedRow) -> bool {
-        self.handle == other.handle
-    }
-}
-
 /// See the module.
 #[derive(Default)]
 pub(crate) struct Rowids {
     pub(crate) last: Cell<LastRow>,
-    /// The rows of the open transaction for which the program has an [`AwaitedRow`].
-    awaited: RefCell<Vec<(Handle, Weak<OnceLock<i64>>)>>,
+    /// The rows of the open transaction for which the program has an [`AwaitedRow`](crate::AwaitedRow).
+    pub(crate) awaited: RefCell<Vec<(Handle, Weak<OnceLock<i64>>)>>,
     /// The records that a statement updates or deletes in a lent transaction.
     pub(crate) touched: RefCell<Vec<Handle>>,
     pub(crate) notes_touched: Cell<bool>,
@@ -112,61 +98,5 @@ pub(crate) fn unless_refused<T: Default>(result: Result<T, quorate::Error>) -> R
     match result {
         Err(quorate::Error::AutoidRefused { .. }) => Ok(T::default()),
         result => Ok(result?),
-    }
-}
-
-impl Session {
-    /// The rowid of the last inserted row: its integer key or autoid, else its place. None before
-    /// any insert, and for a place until the commit. An autoid is taken now if it must be, which
-    /// may block for a commit; [`Session::rowid_of`] gives the error if that fails.
-    pub fn last_insert_rowid(&self) -> Option<i64> {
-        match self.context.rowids.last.get() {
-            LastRow::None => None,
-            LastRow::Known(rowid) => Some(rowid),
-            LastRow::Awaited(handle) => self.idle_autoid(handle).ok()?,
-        }
-    }
-
-    /// The last inserted row, if it has no rowid yet. Never blocks: it is for a driver that cannot
-    /// know whether the application will need the number.
-    pub fn awaited_row(&self) -> Option<AwaitedRow> {
-        let LastRow::Awaited(handle) = self.context.rowids.last.get() else { return None };
-        let (mut awaited, rowid) = (self.context.rowids.awaited.borrow_mut(), Arc::default());
-        if awaited.len() == awaited.capacity() {
-            awaited.retain(|(_, slot)| slot.strong_count() > 0);
-            let kept = awaited.len();
-            awaited.reserve(kept); // so that the next pass is as far off as this one was long
-        }
-        awaited.push((handle, Arc::downgrade(&rowid)));
-        Some(AwaitedRow { handle, rowid })
-    }
-
-    /// The rowid of a row, as [`Session::last_insert_rowid`] would have given it. None also if the
-    /// row was deleted or rolled back before it got one.
-    ///
-    /// # Errors
-    ///
-    /// No block of autoids could be reserved. The transaction continues.
-    pub fn rowid_of(&self, row: &AwaitedRow) -> Result<Option<i64>, Error> {
-        if row.rowid().is_none()
-            && let Some(autoid) = unless_refused(self.idle_autoid(row.handle))?
-        {
-            row.rowid.get_or_init(|| autoid);
-        }
-        Ok(row.rowid())
-    }
-
-    /// [`Context::early_autoid`] between statements.
-    fn idle_autoid(&self, handle: Handle) -> Result<Option<i64>, quorate::Error> {
-        let autoid = self.context.early_autoid(handle);
-        self.context.pause();
-        autoid
-    }
-}
-
-impl AwaitedRow {
-    /// Its rowid, if the commit or [`Session::rowid_of`] has given it by now.
-    pub fn rowid(&self) -> Option<i64> {
-        self.rowid.get().copied()
     }
 }

@@ -1,5 +1,15 @@
 //! A session: one thread's way to run SQL on a database.
 
+pub(crate) mod compile;
+pub(crate) mod confined;
+pub(crate) mod freshness;
+mod lent;
+mod pragmas;
+pub(crate) mod run;
+mod schema;
+mod send;
+mod transaction;
+
 use std::borrow::Cow;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -9,15 +19,16 @@ use quorate::schema::compare_decimals;
 use quorate::{Access, Connection, Database, Freshness, Index, Isolation};
 use rusqlite::functions::FunctionFlags;
 
-use crate::attempts::Attempts;
-use crate::change::OwnedRow;
 use crate::context::{Context, Counter, Counters};
 use crate::direct::Running;
+use crate::error::engine;
 use crate::guard::Guarded;
-use crate::prepare::{Action, Cache, Prepared};
+use crate::session::compile::prepare::{Action, Cache, Prepared};
+use crate::session::run::attempts::Attempts;
+use crate::session::transaction::Explicit;
 use crate::tables::Tables;
-use crate::transaction::{Explicit, engine};
 use crate::typing::Slot;
+use crate::value::OwnedRow;
 use crate::{
     Description, Error, ErrorKind, InterruptHandle, Params, Rows, SqlValue, StatementKind,
     TableInfo, memory, split, sqlite, vtab,

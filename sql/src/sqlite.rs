@@ -25,19 +25,12 @@ use crate::syntax::{Edits, Tree, may_need_guards};
 use crate::tables::{STORED, stored};
 use crate::vtab::hidden::plain_type;
 use crate::vtab::items;
-use crate::{Error, ErrorKind, Session, SqlValue};
-
-// SAFETY: a session is not `Send` by itself for its `Rc`s, the pointers of SQLite, and cursors that
-// borrow its transaction. Every owner of these is inside the session or its SQLite connections, no
-// method gives one out, and `Rows` borrows the session exclusively. So all of them change threads
-// together. SQLite allows that in its multi-thread mode, and the engine's types allow it as checked
-// below.
-unsafe impl Send for Session {}
+use crate::{Error, ErrorKind, SqlValue};
 
 /// The context, for an SQL function, which rusqlite wants to be `Send`.
 struct Owned(Rc<Context>);
 
-// SAFETY: its one owner is a connection of the session, as above.
+// SAFETY: its one owner is a connection of the session, and moves with it: see `session::send`.
 unsafe impl Send for Owned {}
 
 impl Owned {
@@ -111,11 +104,6 @@ pub(crate) fn add_instant_collation(connection: &Connection) -> rusqlite::Result
     let failure = || rusqlite::Error::SqliteFailure(ffi::Error::new(code), None);
     (code == ffi::SQLITE_OK).then_some(()).ok_or_else(failure)
 }
-
-const _: () = {
-    const fn is_send<T: Send>() {}
-    is_send::<(Connection, quorate::Connection, quorate::Transaction<'static>)>();
-};
 
 thread_local! {
     /// Set by the planner, which SQLite calls on the thread that compiles, for a plan that must not

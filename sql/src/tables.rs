@@ -18,9 +18,7 @@ use crate::sqlite::{ResultColumn, Statement};
 use crate::syntax::indexes;
 use crate::vtab::hidden::marked_type;
 use crate::walk::spot::Spot;
-use crate::{
-    Column, Error, ErrorKind, SqlValue, expiry, json, nearest, numeric, quote_name, to_sql,
-};
+use crate::{Error, ErrorKind, SqlValue, expiry, json, nearest, numeric, quote_name, to_sql};
 pub(crate) use derived::item_type;
 use derived::{Columns, Keys};
 
@@ -85,6 +83,19 @@ pub struct IndexInfo {
     pub is_unique: bool,
     /// True for the table's primary key.
     pub is_primary: bool,
+}
+
+/// A column of a result.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Column {
+    /// Its name, or the text of its expression.
+    pub name: String,
+    /// The declared type, such as `DATE` or `BOOLEAN`, if it is a column of a table as it is.
+    pub declared_type: Option<String>,
+    /// The type of the field, if it is a column of a class as it is. In a `UNION` all arms must
+    /// have that type.
+    pub field_type: Option<Type>,
 }
 
 /// Who is to read the statements that declare a table.
@@ -303,6 +314,18 @@ pub(crate) fn is_internal(class: &str) -> bool {
     INTERNAL.contains(&class)
         || class.eq_ignore_ascii_case(quorate::REVOKED_CLASS)
         || HIDDEN.iter().any(|name| name.eq_ignore_ascii_case(class))
+}
+
+/// True if `ALTER INDEX ... REBUILD` would let the index at this position end with the table's key.
+pub(crate) fn can_get_suffix(table: &Table, index: usize) -> bool {
+    let (dictionary, index) = (&table.dictionary, &table.class().indexes[index]);
+    !table.is_internal()
+        && dictionary.key_suffix(index).is_none()
+        && key_field(table).is_some_and(|key| dictionary.suffix_refusal(index, key).is_none())
+}
+
+pub(crate) fn key_field(table: &Table) -> Option<FieldId> {
+    table.row_key.map(|column| table.columns[column].path[0])
 }
 
 impl Table {

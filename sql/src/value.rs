@@ -19,6 +19,9 @@ pub enum SqlValue<'a> {
     Blob(Cow<'a, [u8]>),
 }
 
+/// A row that borrows nothing.
+pub(crate) type OwnedRow = Vec<SqlValue<'static>>;
+
 impl SqlValue<'_> {
     /// The same value, borrowing nothing.
     pub fn into_owned(self) -> SqlValue<'static> {

@@ -10,7 +10,7 @@ use crate::write::Target;
 
 impl Direct {
     /// Updates or deletes each row, and returns their number. If it gives up, it writes nothing.
-    pub(super) fn write_all(
+    pub(crate) fn write_all(
         &self,
         (target, context): (Target<'_>, &Context),
         values: &[SqlValue<'_>],

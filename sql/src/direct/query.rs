@@ -86,7 +86,7 @@ impl Aggregate {
 }
 
 /// A query with its plan.
-pub(super) struct Query {
+pub(crate) struct Query {
     pub(super) table: Rc<Table>,
     output: Output,
     arms: Vec<Arm>,
@@ -188,13 +188,13 @@ impl Select {
 impl Query {
     /// The columns of a query that gives all rows of its table as they are.
     #[inline]
-    pub(super) fn whole_columns(&self) -> Option<Vec<usize>> {
+    pub(crate) fn whole_columns(&self) -> Option<Vec<usize>> {
         let Output::Rows(fields) = &self.output else { return None };
         self.has_all_rows().then(|| fields.iter().map(Field::column).collect())?
     }
 
     /// True if it reads only a few rows with these values, whatever the data is.
-    pub(super) fn is_brief(&self, values: &[SqlValue<'_>]) -> bool {
+    pub(crate) fn is_brief(&self, values: &[SqlValue<'_>]) -> bool {
         let Some((offset, limit)) = self.window(values) else { return false };
         let is_short =
             offset.saturating_add(limit) <= BRIEF_ROWS && (limit == 1 || !self.gives_blobs());

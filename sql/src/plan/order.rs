@@ -4,9 +4,8 @@
 //! gives every order that one of them gives.
 
 use super::{IndexAccess, Operator, Request};
-use crate::define::can_get_suffix;
 use crate::quote_name;
-use crate::tables::Table;
+use crate::tables::{Table, can_get_suffix};
 use crate::walk::ordered::can_compare;
 
 /// What an index does for the order of a query.

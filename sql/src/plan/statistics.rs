@@ -12,12 +12,11 @@ use foldhash::quality::FixedState;
 use quorate::schema::ClassDef;
 use quorate::{Record, Transaction, Value};
 
-use super::WideColumns;
+use crate::SqlValue;
 use crate::syntax::{ExprId, Node, Tree};
 use crate::tables::{Table, TableColumn};
 use crate::walk::filter::Key;
 use crate::walk::{put_column, read};
-use crate::{Error, Session, SqlValue};
 
 const SAMPLED_ROWS: u64 = 1024;
 const HASHED_BYTES: usize = 512;
@@ -33,7 +32,7 @@ pub(super) const FEW_ROWS: u64 = 32;
 #[derive(Default)]
 pub(crate) struct Statistics {
     /// The size at which the samples hold. Plans are made for it.
-    rows: Cell<Option<u64>>,
+    pub(crate) rows: Cell<Option<u64>>,
     samples: RefCell<HashMap<usize, Rc<Sample>>>,
     /// The writes of a transaction when they were last counted, and the rows that they added.
     own: Cell<(u64, i64)>,
@@ -52,6 +51,9 @@ pub(super) struct Sample {
 
 /// The tables of a statement, each with the size that it was planned for; none for a guess.
 pub(crate) type Assumptions = Vec<(Rc<Table>, Option<u64>)>;
+
+/// Columns of `uint8`, each as its table and position.
+pub(crate) type WideColumns = Vec<(Rc<Table>, usize)>;
 
 /// The planner's notes on the statement that is being compiled.
 #[derive(Default)]
@@ -233,7 +235,7 @@ fn class<'t>(table: &Table, transaction: &Transaction<'t>) -> &'t ClassDef {
 }
 
 /// Starts the statistics anew if the table has doubled or halved.
-fn follow(table: &Table, transaction: &Transaction<'_>) {
+pub(crate) fn follow(table: &Table, transaction: &Transaction<'_>) {
     let (statistics, class) = (&table.statistics, class(table, transaction));
     let Ok(stored) = transaction.count_in_snapshot(class) else { return };
     let known = statistics.rows.get().map(|rows| rows.max(FEW_ROWS));
@@ -249,42 +251,5 @@ fn follow(table: &Table, transaction: &Transaction<'_>) {
     if known.is_none_or(|known| rows >= known * 2 || rows.max(FEW_ROWS) * 2 <= known) {
         statistics.rows.set(Some(rows));
         statistics.samples.take();
-    }
-}
-
-impl Session {
-    /// Compiles the current statement again if it was planned for other data than the open
-    /// transaction has. A search by a unique key assumes nothing, and pays nothing here.
-    #[inline]
-    pub(crate) fn follow_data(&mut self, sql: &str) -> Result<(), Error> {
-        if !self.cache.current().assumptions.is_empty() && self.has_outdated_plan() {
-            self.plan_again(sql)?;
-        }
-        if !self.cache.current().wide_keys.is_empty()
-            && self.drop_unsafe_indexes().inspect_err(|_| self.leave())?
-        {
-            self.plan_again(sql)?;
-        }
-        Ok(())
-    }
-
-    fn plan_again(&mut self, sql: &str) -> Result<(), Error> {
-        let decimals = self.cache.current().decimals.clone();
-        let prepared = self.compile_and_plan(sql, &decimals, true).inspect_err(|_| self.leave())?;
-        let current = self.cache.current_mut();
-        (current.action, current.assumptions) = (prepared.action, prepared.assumptions);
-        current.wide_keys = prepared.wide_keys;
-        current.kept.direct = prepared.kept.direct;
-        Ok(())
-    }
-
-    fn has_outdated_plan(&self) -> bool {
-        // If the snapshot has ended, the statement says so when it uses a table.
-        self.context.with_idle(|transaction| transaction.resume());
-        let Some(open) = &*self.context.open.borrow() else { return false };
-        self.cache.current().assumptions.iter().any(|(table, assumed)| {
-            follow(table, open.transaction());
-            table.statistics.rows.get() != *assumed
-        })
     }
 }

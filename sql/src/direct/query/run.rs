@@ -36,7 +36,7 @@ self_cell!(
 
 impl Running {
     #[inline]
-    pub(in crate::direct) fn start(
+    pub(crate) fn start(
         query: &Rc<Query>,
         context: &Context,
         values: &[SqlValue<'_>],

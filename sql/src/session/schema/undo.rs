@@ -12,7 +12,7 @@ use quorate::schema::ClassDef;
 use quorate::{Access, Isolation, SchemaChangeError, Transaction, Value};
 
 use crate::edit::{Edit, Step};
-use crate::transaction::engine;
+use crate::error::engine;
 use crate::{Error, ErrorKind, Session};
 
 /// A rollback gives up once so many writes have come between its look at a table and the drop.

@@ -1,26 +1,11 @@
 //! The result of a statement: its columns, and its rows one at a time.
 
-use quorate::schema::Type;
-
-use crate::change::OwnedRow;
 use crate::direct::Running;
 use crate::memory::Meter;
-use crate::prepare::Action;
+use crate::session::compile::prepare::Action;
 use crate::sqlite::Statement;
-use crate::{Batch, Error, Session, SqlValue};
-
-/// A column of a result.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Column {
-    /// Its name, or the text of its expression.
-    pub name: String,
-    /// The declared type, such as `DATE` or `BOOLEAN`, if it is a column of a table as it is.
-    pub declared_type: Option<String>,
-    /// The type of the field, if it is a column of a class as it is. In a `UNION` all arms must
-    /// have that type.
-    pub field_type: Option<Type>,
-}
+use crate::value::OwnedRow;
+use crate::{Batch, Column, Error, Session, SqlValue};
 
 /// The rows of a statement. A query makes each one when it is asked for, from one snapshot.
 /// Dropping this ends the query; a statement that writes is complete before it gives any row.

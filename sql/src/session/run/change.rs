@@ -18,14 +18,13 @@ use crate::casefold::ignores_case;
 use crate::context::{Context, Written};
 use crate::convert::reference_text;
 use crate::guard::Facts;
-use crate::prepare::{Action, Prepared, mixed_with_catalog};
+use crate::session::compile::prepare::{Action, Prepared, mixed_with_catalog};
 use crate::sqlite::Statement;
 use crate::syntax::{self, Edits, ExprId, Node, OnViolation, Span, Tree, Verb, Write};
 use crate::tables::Table;
+use crate::value::OwnedRow;
 use crate::write::{Target, Writing};
 use crate::{Error, ErrorKind, Session, SqlValue, StatementKind, quote_name, to_sql};
-
-pub(crate) type OwnedRow = Vec<SqlValue<'static>>;
 
 pub(crate) struct Change {
     pub(crate) table: Rc<Table>,

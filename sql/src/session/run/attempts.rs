@@ -13,10 +13,10 @@ use std::time::Duration;
 use quorate::{CommitError, FreshError, Freshness, Index, Isolation};
 
 use crate::direct::Direct;
+use crate::error::engine;
 use crate::memory::WRITE_SET_BYTES;
-use crate::prepare::Action;
 use crate::session::Done;
-use crate::transaction::engine;
+use crate::session::compile::prepare::Action;
 use crate::turns::Turn;
 use crate::{Error, ErrorKind, Session};
 

@@ -5,10 +5,10 @@ use std::borrow::Cow;
 use quorate::Freshness;
 use rusqlite::config::DbConfig;
 
-use crate::confined::only_in_copy;
 use crate::memory::{self, LIMIT_MIN_BYTES};
-use crate::prepare::{Action, Prepared};
 use crate::session::Done;
+use crate::session::compile::prepare::{Action, Prepared};
+use crate::session::confined::only_in_copy;
 use crate::syntax::{Setting, Tree};
 use crate::{
     Allowance, Column, Error, ErrorKind, FRESHNESS_WORDS, Session, SqlValue, StatementKind,

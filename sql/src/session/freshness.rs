@@ -11,9 +11,9 @@ use std::time::{Duration, Instant};
 
 use quorate::{Confirmation, FreshError, Freshness};
 
-use crate::attempts::Attempts;
-use crate::prepare::Action;
-use crate::transaction::engine;
+use crate::error::engine;
+use crate::session::compile::prepare::Action;
+use crate::session::run::attempts::Attempts;
 use crate::{Error, ErrorKind, Session};
 
 /// The values of `PRAGMA freshness`, beside `default`.

@@ -6,44 +6,25 @@
 
 use std::time::Duration;
 
-use quorate::schema::{FieldDef, FieldId, IndexForm, NewIndex, Type};
+use quorate::schema::{FieldDef, IndexForm, NewIndex, Type};
 use quorate::{Dictionary, EvolveError, Index, Isolation, SchemaChangeError, StorageState, Value};
 
-use crate::change::OwnedRow;
+use crate::apply::of_older_releases;
 use crate::convert::misfit;
 use crate::declared::{Scratch, field_type};
 use crate::edit::{Edit, Step};
+use crate::error::engine;
 use crate::expiry;
 use crate::guard::{Definition, is_catalog};
 use crate::numeric::{self, Marks};
+use crate::session::schema::undo::{Made, with_row};
 use crate::syntax::constraints::{check_words, warnings};
 use crate::syntax::expiry::{self as clauses, Rule};
 use crate::syntax::{Token, Tree, indexes};
-use crate::tables::{Table, is_internal};
-use crate::transaction::engine;
+use crate::tables::{Table, can_get_suffix, is_internal, key_field};
 use crate::typing::Ty;
-use crate::undo::{Made, with_row};
+use crate::value::OwnedRow;
 use crate::{Column, Error, ErrorKind, Session, SqlValue, quote_name, to_value};
-
-/// True if `ALTER INDEX ... REBUILD` would let the index at this position end with the table's key.
-pub(crate) fn can_get_suffix(table: &Table, index: usize) -> bool {
-    let (dictionary, index) = (&table.dictionary, &table.class().indexes[index]);
-    !table.is_internal()
-        && dictionary.key_suffix(index).is_none()
-        && key_field(table).is_some_and(|key| dictionary.suffix_refusal(index, key).is_none())
-}
-
-/// The warning for a schema's first `decimal` or `uuid`.
-pub(crate) fn of_older_releases(from: &Dictionary, to: &Dictionary) -> Option<&'static str> {
-    (to.has_text_types() && !from.has_text_types()).then_some(
-        "releases before 0.3 cannot read a database with a decimal or uuid column. If you still \
-         run their guests, commands or backups, upgrade those",
-    )
-}
-
-fn key_field(table: &Table) -> Option<FieldId> {
-    table.row_key.map(|column| table.columns[column].path[0])
-}
 
 fn key_name(table: &Table) -> Option<String> {
     key_field(table).map(|key| table.class().fields[key.0 as usize].name.clone())

@@ -3,14 +3,14 @@
 
 use quorate::{Access, Committed, Index, Isolation};
 
-use crate::attempts::Attempts;
-use crate::change::{Change, Changed, run_to_end};
 use crate::context::Counters;
-use crate::prepare::{Action, Cache};
+use crate::error::engine;
 use crate::rowid::LastRow;
 use crate::session::Done;
+use crate::session::compile::prepare::{Action, Cache};
+use crate::session::run::attempts::Attempts;
+use crate::session::run::change::{Change, Changed, run_to_end};
 use crate::syntax::OnViolation;
-use crate::transaction::engine;
 use crate::{Error, ErrorKind, Session, SqlValue, StatementKind};
 
 impl Session {

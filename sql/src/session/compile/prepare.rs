@@ -5,10 +5,11 @@ use std::rc::Rc;
 use foldhash::HashMap;
 use quorate::forks::floats::with_standard_floats;
 
-use crate::change::Change;
 use crate::guard::{Facts, is_catalog};
 use crate::plan::{Assumptions, Planning, WideColumns};
-use crate::pragmas::{self, Pragma};
+use crate::session::pragmas;
+use crate::session::pragmas::Pragma;
+use crate::session::run::change::Change;
 use crate::sqlite::Statement;
 use crate::syntax::{self, Body, Control, Tree, Verb};
 use crate::{Column, Error, Session, expiry};
@@ -72,7 +73,7 @@ pub(crate) struct Prepared {
     pub(crate) decimals: Vec<usize>,
     /// The parameters that it has for those, behind the user's.
     pub(crate) slots: Vec<(usize, crate::typing::Slot)>,
-    pub(crate) kept: crate::driver::Kept,
+    pub(crate) kept: crate::session::run::driver::Kept,
     pub(crate) has_collate: bool,
     pub(crate) has_numeric_text: bool,
     /// A write that names no autoid, and so must not make its rows take one early.
@@ -180,7 +181,7 @@ impl Prepared {
             texts: Vec::new(),
             decimals: Vec::new(),
             slots: Vec::new(),
-            kept: crate::driver::Kept::default(),
+            kept: crate::session::run::driver::Kept::default(),
             has_collate: false,
             has_numeric_text: false,
             ignores_autoids: false,

@@ -11,16 +11,13 @@ use std::rc::Rc;
 
 use quorate::schema::Type;
 
+use crate::error::engine;
 use crate::guard::Facts;
+use crate::plan::WideColumns;
 use crate::sqlite::Statement;
 use crate::syntax::Tokens;
-use crate::tables::Table;
-use crate::transaction::engine;
 use crate::walk::read;
 use crate::{Error, Session, SqlValue};
-
-/// Columns of `uint8`, each as its table and position.
-pub(crate) type WideColumns = Vec<(Rc<Table>, usize)>;
 
 impl Session {
     /// Compiles a statement. If it has an automatic index on a `uint8`, the planning notes the

@@ -19,15 +19,15 @@ use quorate::{
 };
 
 use crate::context::Context;
+use crate::error::engine;
 use crate::guard::STEPS_PER_LOOK;
 use crate::memory::Meter;
-use crate::pragmas::Pragma;
-use crate::prepare::Action;
 use crate::rowid::LastRow;
+use crate::session::compile::prepare::Action;
+use crate::session::pragmas::Pragma;
 use crate::syntax::Control;
 use crate::syntax::{Kind, Tokens};
 use crate::tables::Table;
-use crate::transaction::engine;
 use crate::{Error, ErrorKind, Session, StatementKind, allowance};
 
 /// The memory that compiling takes outside of SQLite, for each token of a statement.

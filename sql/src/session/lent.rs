@@ -6,11 +6,11 @@ use std::rc::Rc;
 use quorate::{Handle, Transaction};
 
 use crate::context::Open;
-use crate::prepare::{Action, Cache};
 use crate::rowid::{LastRow, unless_refused};
 use crate::session::Done;
+use crate::session::compile::prepare::{Action, Cache};
+use crate::session::transaction::Explicit;
 use crate::syntax::OnViolation;
-use crate::transaction::Explicit;
 use crate::{Error, ErrorKind, Params, Rows, Session};
 
 /// Takes the transaction out of the session again, also after a panic.

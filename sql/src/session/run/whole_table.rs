@@ -4,7 +4,7 @@
 use quorate::Record;
 use quorate::schema::Type;
 
-use super::{Direct, Work, shown};
+use crate::direct::{Direct, Work, shown};
 use crate::memory::{GATHERED_ROW_BYTES, Meter, length};
 use crate::series::{Series, Values};
 use crate::tables::{Table, TableColumn};

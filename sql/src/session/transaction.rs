@@ -13,12 +13,13 @@ use quorate::{
     Access, BeginError, CommitOptions, Committed, Handle, Isolation, Savepoint, Transaction,
 };
 
-use crate::attempts::Attempts;
 use crate::context::{Open, Own};
+use crate::error::engine;
 use crate::interrupt::Check;
+use crate::session::run::attempts::Attempts;
+use crate::session::schema::undo::Made;
 use crate::sqlite::Statement;
 use crate::syntax::Control;
-use crate::undo::Made;
 use crate::{Error, ErrorKind, Session, status, turns};
 
 /// The wait for a commit between two checks, and the last wait, which may still learn its outcome.
@@ -428,10 +429,6 @@ fn commit(transaction: Transaction<'_>, check: Option<&mut Check>) -> Result<Com
         }
     }
     underway.wait().map_err(engine)
-}
-
-pub(crate) fn engine(error: impl Into<quorate::Error>) -> Error {
-    error.into().into()
 }
 
 fn misplaced(message: &str) -> Error {
