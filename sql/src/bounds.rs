@@ -4,6 +4,8 @@
 //! table the affinity of the other side. So each answer here covers every affinity that side may
 //! have. Too many keys do no harm, as SQLite checks each row again.
 
+pub(crate) mod twins;
+
 use std::borrow::Cow;
 use std::ops::Bound;
 
@@ -11,11 +13,11 @@ use quorate::schema::Type;
 use quorate::schema::calendar::DAY_NS;
 use quorate::{Dictionary, Value};
 
+use crate::access::Operator;
 use crate::convert::{from_text, integer, integer_range};
-use crate::plan::Operator;
 use crate::sqlite::Argument;
 use crate::tables::Table;
-use crate::{Error, SqlValue, calendar, casefold, to_sql};
+use crate::{Error, SqlValue, calendar, to_sql};
 
 /// The values of a column that may equal an argument.
 pub(crate) enum Equal {
@@ -63,7 +65,7 @@ pub(crate) fn equal(dictionary: &Dictionary, ty: &Type, argument: Argument<'_>) 
 pub(crate) fn equal_in(table: &Table, column: usize, argument: Argument<'_>) -> Equal {
     let column = &table.columns[column];
     match column.twin_of {
-        Some(_) => casefold::equal(argument),
+        Some(_) => twins::equal(argument),
         None => equal(&table.dictionary, &column.ty, argument),
     }
 }

@@ -3,15 +3,17 @@
 //! A value that is read and written again is the same value, but for NaN, which SQL has as NULL.
 //! A conversion that would lose something is refused, but for the rounding of real numbers.
 
+pub(crate) mod json;
+
 use std::borrow::Cow;
 use std::ops::RangeInclusive;
 
 use quorate::forks::floats::with_standard_floats;
 use quorate::schema::calendar::{date_text, time_text};
-use quorate::schema::{FieldDef, FieldId, RecordRef, Type};
+use quorate::schema::{FieldDef, FieldId, RecordRef, TextType, Type};
 use quorate::{Dictionary, Reference, Value};
 
-use crate::{Error, ErrorKind, SqlValue, calendar, json};
+use crate::{Error, ErrorKind, SqlValue, calendar};
 
 /// The type that SQL shows for a field, as in `PRAGMA table_info`.
 pub fn declared_type(ty: &Type) -> Cow<'static, str> {
@@ -30,6 +32,18 @@ pub fn declared_type(ty: &Type) -> Cow<'static, str> {
         Type::DateTime => "DATETIME",
         Type::Struct(_) | Type::Vector(_) | Type::Array(..) => "JSON",
     })
+}
+
+/// The SQL type of a `uuid` or `decimal`. `UUID` and `DECIMAL` were released with other meanings,
+/// and `TEXT` in the name keeps SQLite from making doubles of the values.
+pub(crate) fn text_type_name(text_type: TextType) -> &'static str {
+    if text_type == TextType::Uuid { "UUID_TEXT" } else { "DECIMAL_TEXT" }
+}
+
+/// What a column of this SQL type holds, if it is a `uuid` or `decimal`.
+pub fn declared_text_type(declared: &str) -> Option<TextType> {
+    let mut all = [TextType::Uuid, TextType::Decimal].into_iter();
+    all.find(|it| text_type_name(*it).eq_ignore_ascii_case(declared))
 }
 
 /// The SQL form of a value of a field of type `ty`.

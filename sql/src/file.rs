@@ -17,6 +17,7 @@ use crate::context::{Context, Open};
 use crate::decimal::Mode;
 use crate::error::{engine, internal};
 use crate::guard::{STEPS_PER_LOOK, VOLATILE, add_functions};
+use crate::hidden;
 use crate::memory::{self, Meter};
 use crate::plan::Planning;
 use crate::sqlite::{IS_VOLATILE, READS_VIEW, Statement, add_stored_function};
@@ -237,7 +238,7 @@ fn configure(
     is_interrupted: fn() -> bool,
 ) -> rusqlite::Result<Vec<String>> {
     add_functions(connection)?;
-    vtab::hidden::create_collations(connection)?;
+    hidden::create_collations(connection)?;
     // SQLite's usual default, for which scripts are written. The one compiled in has another.
     connection.execute_batch("PRAGMA foreign_keys = OFF")?;
     let (set, read) = (Arc::clone(is_committing), Arc::clone(is_committing));

@@ -34,6 +34,7 @@
 #[doc = include_str!("../../docs/guides/sql.md")]
 mod manual {}
 
+mod access;
 mod addresses;
 mod allowance;
 mod apply;
@@ -47,15 +48,14 @@ mod declared;
 mod direct;
 mod edit;
 mod error;
-mod expiry;
 mod file;
+mod filter;
 mod functions;
 mod guard;
+mod hidden;
 mod interrupt;
-mod json;
 mod matching;
 mod memory;
-mod nearest;
 mod numeric;
 mod plan;
 mod rewrite;
@@ -82,7 +82,7 @@ pub use apply::{Planned, Records, SchemaApply, plan_schema};
 #[doc(hidden)]
 pub use context::Own;
 #[doc(hidden)]
-pub use convert::{boolean_word, declared_type};
+pub use convert::{boolean_word, declared_text_type, declared_type};
 pub use convert::{to_sql, to_value};
 pub use error::{Error, ErrorKind};
 #[doc(hidden)]
@@ -105,8 +105,6 @@ pub use session::run::driver::Batch;
 pub use session::run::rowid::AwaitedRow;
 pub use session::run::rows::{Row, Rows};
 pub use syntax::{is_complete, quote_name, split};
-#[doc(hidden)]
-pub use tables::declared_text_type;
 pub use tables::{Column, IndexInfo, TableInfo};
 #[doc(hidden)]
 pub use typing::Compared;

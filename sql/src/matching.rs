@@ -4,35 +4,14 @@ use quorate::schema::{Type, fold_case};
 use quorate::{Record, Value};
 
 use crate::convert::{convert, integer, misfit};
+use crate::tables::keys::read;
+use crate::tables::matcher::{Matcher, Read};
 use crate::tables::{Table, item_type};
-use crate::{Error, ErrorKind, SqlValue, addresses, walk};
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Matcher {
-    /// The column has the value among its elements.
-    Element { is_folded: bool },
-    /// The value begins with the column's text, bytes or booleans.
-    Start { is_folded: bool },
-    /// The address begins with as many bits of the column as the column `bits` says.
-    Address { bits: usize },
-}
+use crate::{Error, ErrorKind, SqlValue, addresses};
 
 /// A blob that begins with one of these is text under `COLLATE BINARY` or `COLLATE CASEFOLD`.
 pub(crate) const EXACT_MARK: &[u8] = b"\xFF=";
 pub(crate) const FOLDED_MARK: &[u8] = b"\xFF~";
-
-impl Matcher {
-    pub(crate) fn folding(self, is_folded: bool) -> Matcher {
-        match self {
-            Matcher::Element { .. } => Matcher::Element { is_folded },
-            Matcher::Start { .. } => Matcher::Start { is_folded },
-            Matcher::Address { .. } => self,
-        }
-    }
-}
-
-/// A column that SQLite has read, with the bits of its row if it is an address.
-pub(crate) type Read = (usize, Option<u32>);
 
 /// The right side of a `MATCH`, in the terms of its column.
 pub(crate) struct Sought {
@@ -99,7 +78,7 @@ impl Sought {
     /// The length of the row's prefix, or 0 for an element. None if the row does not match.
     pub(crate) fn length_in(&self, table: &Table, record: &Record<'_>) -> Option<usize> {
         let bits = match self.matcher {
-            Matcher::Address { bits } => bits_of(&walk::read(&table.columns[bits], record)),
+            Matcher::Address { bits } => bits_of(&read(&table.columns[bits], record)),
             _ => None,
         };
         let column = &table.columns[self.column];

@@ -70,7 +70,7 @@ impl Marks {
             )
         };
         let is_text = |(column, text_type): &(String, TextType)| {
-            let name = crate::tables::text_type_name(*text_type);
+            let name = crate::convert::text_type_name(*text_type);
             format!(
                 "{table}.{column} becomes plain TEXT, which is neither checked nor compared by value, \
                  because its type has a size. Declare it {name} alone"

@@ -14,45 +14,25 @@ mod cost;
 mod derived;
 mod early;
 mod explain;
+pub(crate) mod nearest;
 mod order;
 mod rowids;
-mod statistics;
+mod survey;
 
 use std::rc::Rc;
 
 use quorate::schema::Type;
 
+use crate::access::{Access, Filter, IndexAccess, Operator, Plan};
 use crate::bounds::is_exact_limit;
+use crate::casefold::{CASEFOLD, ignores_case};
+use crate::filter::Check;
+use crate::tables::keys::Key;
 use crate::tables::{Table, TableColumn};
-use crate::walk::filter::{Check, Key};
 use cost::{Estimator, POINT};
-pub(crate) use derived::Derived;
-pub(crate) use early::Ordered;
 use order::Given;
-pub(crate) use rowids::{Rowids, column_of_rowid};
-pub(crate) use statistics::{Assumptions, Planning, Statistics, Survey, WideColumns, follow};
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Operator {
-    Equal,
-    /// `IN`, with all its values at once.
-    In,
-    /// `IS`, which finds NULL too.
-    Is,
-    /// Its argument is NULL.
-    IsNull,
-    /// Its argument is NULL. It moves the start of a range behind the NULLs.
-    NotNull,
-    Above {
-        is_strict: bool,
-    },
-    Below {
-        is_strict: bool,
-    },
-    Like,
-    Glob,
-    Match,
-}
+pub(crate) use rowids::column_of_rowid;
+pub(crate) use survey::{Assumptions, Planning, Survey, WideColumns};
 
 impl Operator {
     /// True if an index has the rows that pass under several keys. NaN reads as NULL.
@@ -108,6 +88,20 @@ impl Condition {
     }
 }
 
+/// Moves a condition to the twin of its column, if no row is lost there.
+pub(crate) fn move_to_twin(table: &Table, condition: &mut Condition) {
+    let fits = match condition.operator {
+        Operator::Equal | Operator::Is | Operator::In => ignores_case(&condition.collation),
+        Operator::Above { .. } | Operator::Below { .. } => condition.collation == CASEFOLD,
+        _ => false,
+    };
+    let mut columns = table.columns.iter();
+    if fits && let Some(twin) = columns.position(|it| it.twin_of == Some(condition.column)) {
+        (condition.column, condition.collation) = (twin, CASEFOLD.into());
+        (condition.literal, condition.is_exact, condition.is_moved) = (None, false, true);
+    }
+}
+
 /// The question of SQLite's planner.
 #[derive(Debug, Default)]
 pub(crate) struct Request {
@@ -132,71 +126,6 @@ pub(crate) struct Request {
     pub(crate) has_or: bool,
     /// One row is enough of all that are equal in these columns.
     pub(crate) distinct_columns: Option<Vec<usize>>,
-}
-
-/// A way to read a table. Its arguments are those of `access`, then one for each of `matched`, then
-/// those of `filters`, and those that only `timed` or `wide` needs.
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Plan {
-    pub(crate) access: Access,
-    /// Columns with an equality that `access` does not use. SQLite builds no index of its own on a
-    /// virtual table, so a join would take quadratic time: the cursor builds a hash table instead.
-    pub(crate) matched: Vec<usize>,
-    /// In place of those, a TEXT column that is joined to a date or time, and so is hashed by its
-    /// meaning: the position of the argument, and the column.
-    pub(crate) timed: Option<(usize, usize)>,
-    /// It has such a column, or an equality with a literal, whose rows are worth keeping too.
-    pub(crate) may_hash: bool,
-    pub(crate) filters: Vec<Filter>,
-    /// An equality may be with `random()`, so a single search leaves `matched` to SQLite.
-    pub(crate) is_volatile: bool,
-    /// The rows are gathered by hash into the groups of `order`. That beats SQLite's sorter.
-    pub(crate) is_grouped: bool,
-    /// Rows that repeat the part of the index behind its equalities may be left out.
-    pub(crate) is_distinct: bool,
-    /// The equalities on `uint8` columns: the position of each argument, and its column.
-    pub(crate) wide: Vec<(usize, usize)>,
-    /// The order that the plan promises.
-    pub(crate) order: Vec<(usize, bool)>,
-}
-
-/// A condition that the cursor tests.
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Filter {
-    pub(crate) column: usize,
-    pub(crate) operator: Operator,
-    pub(crate) argument: usize,
-    pub(crate) is_literal: bool,
-}
-
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Access {
-    Scan,
-    /// One row, with the number of all rows in its last hidden column.
-    Count,
-    /// The row with a given `_ref`.
-    Reference,
-    /// The rows for `RETURNING`.
-    Written,
-    Index(IndexAccess),
-    Ordered(Ordered),
-    Derived(Derived),
-    Rowids(Rowids),
-    /// Takes the arguments of the function, and perhaps the greatest distance.
-    Nearest {
-        arguments: usize,
-        has_limit: bool,
-    },
-}
-
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) struct IndexAccess {
-    pub(crate) index: usize,
-    /// The conditions on the first parts of the key.
-    pub(crate) equal: Vec<Operator>,
-    /// The conditions on the next part.
-    pub(crate) limits: Vec<Operator>,
-    pub(crate) is_backward: bool,
 }
 
 /// The answer to SQLite's planner.
@@ -590,20 +519,5 @@ impl Plan {
             plans.push(Rc::new(self));
             plans.len() - 1
         })
-    }
-}
-
-impl Access {
-    /// How many of the plan's arguments it takes.
-    pub(crate) fn arguments(&self) -> usize {
-        match self {
-            Access::Scan => 0,
-            Access::Derived(access) => access.terms.len(),
-            Access::Rowids(access) => access.terms.len(),
-            Access::Nearest { arguments, has_limit } => arguments + usize::from(*has_limit),
-            Access::Count | Access::Reference | Access::Written => 1,
-            Access::Index(access) => access.equal.len() + access.limits.len(),
-            Access::Ordered(access) => access.arguments,
-        }
     }
 }

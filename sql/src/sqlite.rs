@@ -21,9 +21,9 @@ use rusqlite::{Connection, ffi};
 
 use crate::calendar::compare_instant_bytes;
 use crate::context::Context;
+use crate::hidden::plain_type;
 use crate::syntax::{Edits, Tree, may_need_guards};
 use crate::tables::{STORED, stored};
-use crate::vtab::hidden::plain_type;
 use crate::vtab::items;
 use crate::{Error, ErrorKind, SqlValue};
 

@@ -1,6 +1,12 @@
 //! The classes of one dictionary as tables: their SQL names, columns, keys and declarations.
 
 mod derived;
+pub(crate) mod expiry;
+pub(crate) mod keys;
+pub(crate) mod matcher;
+pub(crate) mod nearest;
+pub(crate) mod spot;
+pub(crate) mod statistics;
 
 use std::borrow::Cow;
 use std::cell::{Cell, RefCell};
@@ -10,17 +16,20 @@ use std::rc::Rc;
 use quorate::schema::{ClassDef, ClassId, FieldDef, FieldId, IndexDef, IndexForm, TextType, Type};
 use quorate::{Database, Dictionary, Lookup, Value};
 
+use crate::access::Plan;
 use crate::casefold::CASEFOLD;
-use crate::convert::{boolean_word, convert, declared_type, describe, form, integer_range};
-use crate::matching::{self, Matcher};
-use crate::plan::{Plan, Statistics};
+use crate::convert::{
+    boolean_word, convert, declared_type, describe, form, integer_range, json, text_type_name,
+};
+use crate::hidden::marked_type;
 use crate::sqlite::{ResultColumn, Statement};
 use crate::syntax::indexes;
-use crate::vtab::hidden::marked_type;
-use crate::walk::spot::Spot;
-use crate::{Error, ErrorKind, SqlValue, expiry, json, nearest, numeric, quote_name, to_sql};
+use crate::{Error, ErrorKind, SqlValue, numeric, quote_name, to_sql};
 pub(crate) use derived::item_type;
 use derived::{Columns, Keys};
+use matcher::Matcher;
+use spot::Spot;
+use statistics::Statistics;
 
 /// The name of the index that `PRIMARY KEY` makes.
 pub(crate) const PRIMARY_KEY: &str = "primary_key";
@@ -138,7 +147,7 @@ pub(crate) struct Table {
     pub(crate) plans: RefCell<Vec<Rc<Plan>>>,
     pub(crate) statistics: Statistics,
     /// The left side of the `MATCH` that SQLite may be about to evaluate.
-    pub(crate) last_read: Cell<Option<matching::Read>>,
+    pub(crate) last_read: Cell<Option<matcher::Read>>,
     pub(crate) nearest: Option<nearest::Function>,
 }
 
@@ -295,18 +304,6 @@ pub(crate) fn is_temporal(ty: &Type) -> bool {
 
 fn address(dictionary: &Dictionary) -> usize {
     std::ptr::from_ref(dictionary).addr()
-}
-
-/// The SQL type of a `uuid` or `decimal`. `UUID` and `DECIMAL` were released with other meanings,
-/// and `TEXT` in the name keeps SQLite from making doubles of the values.
-pub(crate) fn text_type_name(text_type: TextType) -> &'static str {
-    if text_type == TextType::Uuid { "UUID_TEXT" } else { "DECIMAL_TEXT" }
-}
-
-/// What a column of this SQL type holds, if it is a `uuid` or `decimal`.
-pub fn declared_text_type(declared: &str) -> Option<TextType> {
-    let mut all = [TextType::Uuid, TextType::Decimal].into_iter();
-    all.find(|it| text_type_name(*it).eq_ignore_ascii_case(declared))
 }
 
 /// True for a class that belongs to Quorate itself.

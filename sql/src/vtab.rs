@@ -8,8 +8,6 @@
 //! panic reaches C. SQLite calls them one at a time, with pointers that they made before.
 #![allow(unsafe_code)] // callbacks of a C library
 
-pub(crate) mod hidden;
-
 use std::ffi::{CStr, CString, c_char, c_int, c_void};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
@@ -18,19 +16,23 @@ use std::{mem, ptr, slice};
 use quorate::schema::Type;
 use rusqlite::{Connection, ffi};
 
+use crate::access::Operator;
 use crate::calendar::plain_date;
 use crate::context::Context;
 use crate::error::internal;
-use crate::matching::{self, Matcher};
-use crate::plan::{self, Choice, Condition, Operator, Request, Survey};
+use crate::filter::Check;
+use crate::hidden;
+use crate::matching;
+use crate::plan::{self, Choice, Condition, Request, Survey, nearest};
 use crate::rowid::unless_refused;
 use crate::sqlite::{Argument, CALLS_MATCH, FEARS_ROW_VALUES, HAS_MATCH, IS_VOLATILE, parts, text};
+use crate::tables::keys::Key;
+use crate::tables::matcher::Matcher;
+use crate::tables::spot::Form;
 use crate::tables::{Table, Tables};
-use crate::walk::filter::{Check, Key};
-use crate::walk::spot::Form;
 use crate::walk::{Cursor, Search, Walk};
 use crate::write::{self, Target};
-use crate::{Error, ErrorKind, SqlValue, casefold, nearest};
+use crate::{Error, ErrorKind, SqlValue};
 
 #[derive(Clone)]
 struct Binding {
@@ -177,7 +179,7 @@ impl Binding {
             is_volatile,
             is_moved: false,
         };
-        casefold::move_to_twin(&self.table, &mut condition);
+        plan::move_to_twin(&self.table, &mut condition);
         condition
     }
 

@@ -4,14 +4,13 @@
 #![allow(clippy::mem_forget)] // inside of `self_cell!`
 
 mod derived;
-pub(crate) mod filter;
 mod merge;
+mod nearest;
 pub(crate) mod ordered;
 mod pile;
 pub(crate) mod ranges;
 mod rowids;
 mod site;
-pub(crate) mod spot;
 
 use std::cmp::Ordering;
 use std::rc::Rc;
@@ -22,15 +21,16 @@ use quorate::{Handle, Record, Transaction, Value};
 use self_cell::self_cell;
 use smallvec::SmallVec;
 
+use crate::access::{Access, IndexAccess, Operator, Plan};
 use crate::bounds::{self, Equal, Span};
 use crate::context::{Context, Open, Written};
-use crate::convert::{self, parse_reference, reference_text};
-use crate::nearest::Neighbours;
-use crate::plan::{Access, IndexAccess, Operator, Plan};
+use crate::convert::{parse_reference, reference_text};
+use crate::filter::Check;
 use crate::sqlite::Argument;
+use crate::tables::keys::{put_column, read};
 use crate::tables::{Table, TableColumn};
-use crate::{Error, SqlValue, casefold, to_sql};
-use filter::{Check, Key};
+use crate::{Error, SqlValue, to_sql};
+use nearest::Neighbours;
 use ranges::{Range, Reading, Selection};
 use site::Site;
 pub(crate) use site::passes;
@@ -391,7 +391,7 @@ impl<'t> Search<'_, 't> {
         for limit in access.limits.iter().copied().zip(arguments) {
             let TableColumn { ty, twin_of, .. } = &table.columns[index.key[access.equal.len()].0];
             if twin_of.is_some() && matches!(limit.0, Operator::Like | Operator::Glob) {
-                *span = casefold::span_of_pattern(limit);
+                *span = bounds::twins::span_of_pattern(limit);
                 continue;
             }
             if !span.limit(&table.dictionary, ty, limit, self.context.has_numeric_text.get()) {
@@ -465,20 +465,6 @@ fn sorted<'t, T, F: Fn(&T) -> &Record<'t>>(
     items.into_iter().map(|(_, item)| item).collect::<Vec<T>>().into_iter()
 }
 
-#[inline(always)]
-pub(crate) fn read<'a>(column: &TableColumn, record: &'a Record<'_>) -> SqlValue<'a> {
-    match column.path[..] {
-        [field] => convert::read(record.view(), field, &column.ty),
-        _ => read_inside(column, record),
-    }
-}
-
-#[inline(never)]
-fn read_inside(column: &TableColumn, record: &Record<'_>) -> SqlValue<'static> {
-    let view = record.view();
-    to_sql(view.dictionary(), &column.ty, &column.inside(&view.value(column.path[0]))).into_owned()
-}
-
 /// The records of a group lie far apart. Touching several at once overlaps their cache misses.
 fn fetching_ahead<'t>(
     mut groups: impl Iterator<Item = Vec<Found<'t>>>,
@@ -512,50 +498,5 @@ fn sort_key(column: &TableColumn, record: &Record<'_>) -> Value {
             Value::Text(text.into_owned())
         }
         _ => column.inside(&record.view().value(column.path[0])).into_owned(),
-    }
-}
-
-/// Appends bytes that are equal exactly if two values of one column are.
-#[inline(always)]
-pub(crate) fn put_column(column: &TableColumn, record: &Record<'_>, bytes: &mut Vec<u8>) {
-    match Key::fits(column) {
-        true => put_key(Key::read(column, record), bytes),
-        false => put_shown(column, &read(column, record), bytes),
-    }
-}
-
-/// The same for a value that the column may have.
-fn put_value(table: &Table, column: &TableColumn, value: &Value, bytes: &mut Vec<u8>) {
-    match Key::fits(column) {
-        true => put_key(Key::of(value), bytes),
-        false => put_shown(column, &to_sql(&table.dictionary, &column.ty, value), bytes),
-    }
-}
-
-fn put_shown(column: &TableColumn, value: &SqlValue<'_>, bytes: &mut Vec<u8>) {
-    let key = match value {
-        SqlValue::Text(text) if column.is_decimal() => Key::Bytes(&decimal_key(text.as_bytes())),
-        SqlValue::Null => Key::Null,
-        SqlValue::Integer(number) => Key::Whole((*number).into()),
-        SqlValue::Real(number) => Key::Real(*number),
-        SqlValue::Text(text) => Key::Bytes(text.as_bytes()),
-        SqlValue::Blob(blob) => Key::Bytes(blob),
-    };
-    put_key(key, bytes);
-}
-
-#[inline(always)]
-fn put_key(key: Key<'_>, bytes: &mut Vec<u8>) {
-    // Whole words, as the hash reads them: a read across two fresh writes stalls the processor.
-    let (tag, number): (u64, u64) = match key {
-        Key::Null => (0, 0),
-        Key::Whole(number) => (1, number as u64),
-        Key::Real(number) => (2, (number + 0.0).to_bits()), // -0 becomes 0
-        Key::Bytes(more) => (3, more.len() as u64),
-    };
-    bytes.extend_from_slice(&tag.to_le_bytes());
-    bytes.extend_from_slice(&number.to_le_bytes());
-    if let Key::Bytes(more) = key {
-        bytes.extend_from_slice(more);
     }
 }

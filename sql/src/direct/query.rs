@@ -21,10 +21,11 @@ use quorate::schema::Type;
 
 use super::Term;
 use crate::SqlValue;
-use crate::plan::{Operator, Planning, Request, Survey};
+use crate::access::Operator;
+use crate::plan::{Planning, Request, Survey};
 use crate::tables::Table;
+use crate::tables::keys::Key;
 use crate::walk::Found;
-use crate::walk::filter::Key;
 use crate::walk::ordered::compare;
 use arm::Arm;
 pub(super) use comparison::Comparison;

@@ -12,8 +12,9 @@ use quorate::Transaction;
 use super::query::{Aggregate, Comparison, Field, Output, Select};
 use super::{Direct, Key, PARTS_MAX, Set, Term, Work};
 use crate::SqlValue;
+use crate::access::Operator;
 use crate::convert::integer_range;
-use crate::plan::{Operator, Planning};
+use crate::plan::Planning;
 use crate::syntax::{
     self, Assignment, Body, ExprId, Kind, Members, Node, OnViolation, SourceId, Tree, Verb, Write,
 };

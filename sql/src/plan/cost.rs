@@ -1,8 +1,10 @@
 //! How many rows a plan reads and gives, and what that costs. The unit is one row of a scan.
 
-use super::statistics::Survey;
-use super::{Access, Choice, Condition, Derived, Operator};
-use crate::walk::filter::Key;
+use super::survey::Survey;
+use super::{Choice, Condition};
+use crate::access::{Access, Derived, Operator};
+use crate::tables::keys::Key;
+use crate::tables::statistics::FEW_ROWS;
 
 /// The cost of a search by a unique key, and of the start of any other.
 pub(super) const POINT: f64 = 8.0;
@@ -115,7 +117,7 @@ impl<'e> Estimator<'e> {
 
     /// True if many rows share their values in these columns.
     pub(super) fn has_large_groups(&self, columns: impl Iterator<Item = usize>) -> bool {
-        self.distinct(columns) <= (self.rows / 8.0).max(super::statistics::FEW_ROWS as f64)
+        self.distinct(columns) <= (self.rows / 8.0).max(FEW_ROWS as f64)
     }
 
     fn distinct(&self, columns: impl Iterator<Item = usize>) -> f64 {

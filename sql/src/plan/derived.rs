@@ -2,19 +2,10 @@
 //! them promises an order or a single row.
 
 use super::cost::{Estimator, POINT};
-use super::{Access, Choice, Condition, Operator, Request};
-use crate::matching::Matcher;
+use super::{Choice, Condition, Request};
+use crate::access::{Access, Derived, Operator};
+use crate::tables::matcher::Matcher;
 use crate::tables::{Table, TableIndex};
-
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Derived {
-    /// None for a scan that sorts the prefixes.
-    pub(crate) index: Option<usize>,
-    /// The column and the operator of each argument: bounds of coordinates, or the first parts.
-    pub(crate) terms: Vec<(usize, Operator)>,
-    /// The index serves only the terms before the `MATCH`. Its rows are tested and sorted.
-    pub(crate) sorts: bool,
-}
 
 /// The plan for a `MATCH` of prefixes. No other may compete, as the longest must come first.
 pub(super) fn by_prefix(

@@ -8,32 +8,10 @@
 //! the rival with the conditions wins if it ends before the query does. So the query reads few rows
 //! if either index would.
 
-use super::{Access, Choice, Condition, Filter, IndexAccess, Operator, Request, order};
+use super::{Choice, Condition, Request, order};
+use crate::access::{Access, Filter, IndexAccess, Operator, Ordered, Rival};
 use crate::tables::Table;
-use crate::walk::filter::Key;
-use crate::walk::ordered::can_compare;
-
-/// An index that gives the order of the plan, or its first terms.
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Ordered {
-    /// It takes the first arguments.
-    pub(crate) index: IndexAccess,
-    /// How many terms of the order it gives.
-    pub(crate) terms: usize,
-    pub(crate) rival: Option<Rival>,
-    /// How many arguments both indexes take together.
-    pub(crate) arguments: usize,
-    /// The warning for a slow run, with the index that it is about.
-    pub(crate) remedy: Option<(usize, String)>,
-}
-
-/// The index for the conditions.
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Rival {
-    pub(crate) index: IndexAccess,
-    /// The positions of its arguments among those of the plan.
-    pub(crate) arguments: Vec<usize>,
-}
+use crate::tables::keys::{Key, can_compare};
 
 /// The plan that stops early, if there is one. `choices` are weighed.
 pub(super) fn choose(

@@ -1,9 +1,7 @@
 //! The words of `EXPLAIN QUERY PLAN`: how a table is read, and why its indexes are not used.
 
-use super::{
-    Access, Choice, Condition, IndexAccess, Operator, Ordered, Plan, Request, compares_text,
-    is_usable,
-};
+use super::{Choice, Condition, Request, compares_text, is_usable};
+use crate::access::{Access, IndexAccess, Operator, Ordered, Plan};
 use crate::tables::{Table, TableIndex};
 
 impl Choice {

@@ -3,10 +3,11 @@
 //! One of these may be a list. Its column has one value within each range, so merging the ranges
 //! gives every order that one of them gives.
 
-use super::{IndexAccess, Operator, Request};
+use super::Request;
+use crate::access::{IndexAccess, Operator};
 use crate::quote_name;
+use crate::tables::keys::can_compare;
 use crate::tables::{Table, can_get_suffix};
-use crate::walk::ordered::can_compare;
 
 /// What an index does for the order of a query.
 #[derive(Clone, Copy, Debug)]

@@ -12,18 +12,12 @@
 
 use quorate::schema::Type;
 
-use super::{Access, Choice, Condition, Operator, Request};
+use super::{Choice, Condition, Request};
+use crate::access::{Access, Operator, Rowids};
 use crate::tables::Table;
 
 /// The column of a condition or an order on a rowid that stands for no column.
 pub(crate) const ROWID: usize = usize::MAX;
-
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Rowids {
-    /// The operator of each argument: one equality or list, or the limits of a range.
-    pub(crate) terms: Vec<Operator>,
-    pub(crate) is_backward: bool,
-}
 
 /// The column for a condition on the rowid, or without an operator for an order by it.
 pub(crate) fn column_of_rowid(table: &Table, operator: Option<Operator>) -> usize {

@@ -3,9 +3,9 @@
 use quorate::schema::{ClassDef, FieldId, IndexDef, IndexForm, IndexKind, Type};
 use quorate::{Database, Dictionary};
 
+use super::matcher::Matcher;
 use super::{Names, TableColumn, TableIndex};
 use crate::casefold::SUFFIX;
-use crate::matching::Matcher;
 
 /// What an index makes of its columns.
 pub(crate) struct Keys {

@@ -5,9 +5,9 @@ use quorate::schema::TextType;
 use super::scopes::{Found, Relation};
 use super::{Compared, Origin, Ty, Typer};
 use crate::Error;
+use crate::convert::text_type_name;
 use crate::decimal::COLLATION;
 use crate::syntax::{Case, ExprId, Kind, Node, Operator, QueryId, Span};
-use crate::tables::text_type_name;
 
 #[derive(Clone)]
 pub(super) struct Expression {

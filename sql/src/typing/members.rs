@@ -7,11 +7,13 @@ use super::expressions::{Expression, Form};
 use super::parameters::compared_with;
 use super::scopes::Relation;
 use super::{Compared, Ty, Typer};
+use crate::Error;
 use crate::casefold::CASEFOLD;
-use crate::matching::{EXACT_MARK, FOLDED_MARK, Matcher};
+use crate::convert::json;
+use crate::matching::{EXACT_MARK, FOLDED_MARK};
 use crate::syntax::{ExprId, Members, Node, QueryId, Span};
 use crate::tables::item_type;
-use crate::{Error, json};
+use crate::tables::matcher::Matcher;
 
 impl Typer<'_, '_> {
     /// The expression `id` is `left IN`, and then the members with their span.

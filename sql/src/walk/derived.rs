@@ -7,11 +7,12 @@ use quorate::schema::Type;
 use quorate::{Rect, Value};
 
 use super::{Hits, Parts, Search, Source};
+use crate::access::{Derived, Operator};
 use crate::bounds::{self, Equal};
 use crate::convert::integer;
-use crate::matching::{Matcher, Sought};
-use crate::plan::{Derived, Operator};
+use crate::matching::Sought;
 use crate::tables::TableIndex;
+use crate::tables::matcher::Matcher;
 use crate::{Error, ErrorKind, SqlValue};
 
 impl<'t> Search<'_, 't> {

@@ -7,7 +7,7 @@ use std::rc::Rc;
 
 use super::ordered::compare;
 use super::{Found, Hits};
-use crate::plan::Plan;
+use crate::access::Plan;
 use crate::tables::Table;
 
 pub(super) struct Merge<'t> {

@@ -6,20 +6,21 @@ use std::ops::Bound;
 use std::rc::Rc;
 
 use foldhash::HashSet;
-use quorate::schema::{Type, compare_decimals};
+use quorate::schema::compare_decimals;
 use quorate::{Access, Handle, Isolation, Value};
 use smallvec::SmallVec;
 
-use super::filter::{Check, Key};
 use super::pile::Pile;
 use super::site::{Site, passes};
 use super::{Found, Hits, Reading, Search, Source};
-use crate::Error;
+use crate::access::{IndexAccess, Ordered, Plan};
 use crate::bounds::Span;
 use crate::context::Context;
-use crate::plan::{self, IndexAccess, Ordered, Plan};
+use crate::filter::Check;
 use crate::sqlite::Argument;
-use crate::tables::{Table, TableColumn};
+use crate::tables::Table;
+use crate::tables::keys::Key;
+use crate::{Error, access};
 
 /// The rival reads so many rows first. Most conditions find fewer.
 const HEAD_START: usize = 32;
@@ -37,13 +38,6 @@ const SLOW_ROWS: usize = 4096;
 
 /// A new search costs about as much as reading so many rows.
 const DUPLICATES_MAX: usize = 8;
-
-/// True if the values of a column can be compared in place, in SQL's order.
-pub(crate) fn can_compare(column: &TableColumn) -> bool {
-    (Key::fits(column) || column.ty == Type::Autoid || column.is_decimal())
-        && column.is_ordered()
-        && column.twin_of.is_none()
-}
 
 pub(crate) fn compare(
     table: &Table,
@@ -125,7 +119,8 @@ impl<'t> InOrder<'t> {
     }
 
     fn advise(&self) {
-        if let plan::Access::Ordered(Ordered { remedy: Some((index, why)), .. }) = &self.plan.access
+        if let access::Access::Ordered(Ordered { remedy: Some((index, why)), .. }) =
+            &self.plan.access
             && !self.table.indexes[*index].is_reported.replace(true)
         {
             self.warning.set(Some(format!("the query is slow, because {why}")));

@@ -5,9 +5,9 @@ use std::cmp::Ordering;
 use quorate::schema::decimal_key;
 
 use super::Found;
-use super::filter::Key;
 use super::ordered::compare;
 use crate::tables::Table;
+use crate::tables::keys::Key;
 
 /// So many rows are sorted at first. Each further round sorts `GROWTH` times as many as are taken.
 const FIRST_ROWS: usize = 32;

@@ -10,9 +10,9 @@ use quorate::{Transaction, Value};
 use super::merge::Merge;
 use super::{Found, Hits, Parts, Source, sorted};
 use crate::Error;
+use crate::access::{IndexAccess, Plan};
 use crate::bounds::Span;
 use crate::context::Context;
-use crate::plan::{IndexAccess, Plan};
 use crate::tables::{Table, TableColumn, TableIndex};
 
 /// The keys that a search wants.

@@ -8,9 +8,9 @@ use quorate::{Handle, Record, Reference, Value};
 
 use super::{Found, Hits, Search};
 use crate::Error;
+use crate::access::{Operator, Rowids};
 use crate::bounds::{self, Equal, Span};
 use crate::convert::integer;
-use crate::plan::{Operator, Rowids};
 use crate::sqlite::Argument;
 
 /// SQLite compares a rowid as it compares a column of this type.

@@ -5,13 +5,14 @@ use std::hash::BuildHasher;
 use foldhash::HashMap;
 use quorate::Record;
 
-use super::filter::{Check, Key};
-use super::{Found, Search, put_column, put_value};
+use super::{Found, Search};
+use crate::access::{Access, Operator};
 use crate::bounds::{self, Equal};
 use crate::calendar::{parse_datetime, parse_time};
-use crate::plan::{Access, Operator};
+use crate::filter::Check;
 use crate::sqlite::Argument;
 use crate::tables::Table;
+use crate::tables::keys::{Key, put_column, put_value};
 use crate::{Error, SqlValue};
 
 /// The end of a chain of rows.

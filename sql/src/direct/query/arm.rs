@@ -4,11 +4,12 @@ use std::rc::Rc;
 
 use super::{BRIEF_ROWS, Comparison};
 use crate::SqlValue;
+use crate::access::{Access, IndexAccess, Operator, Plan};
 use crate::context::Context;
-use crate::plan::{self, Access, IndexAccess, Operator, Plan, Request, Survey};
+use crate::filter::Check;
+use crate::plan::{self, Request, Survey};
 use crate::tables::Table;
 use crate::walk::Hits;
-use crate::walk::filter::Check;
 use crate::walk::ranges::{Reading, Selection};
 
 pub(super) type Checks = Vec<(usize, Check)>;

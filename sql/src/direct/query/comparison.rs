@@ -7,12 +7,13 @@ use quorate::Value;
 use quorate::schema::Type;
 
 use crate::SqlValue;
+use crate::access::Operator;
 use crate::bounds::{Span, is_exact_as_real, is_exact_limit};
 use crate::convert::{from_text, integer};
 use crate::direct::Term;
-use crate::plan::{Condition, Operator};
+use crate::filter::{Check, PATTERN_BYTES_MAX};
+use crate::plan::Condition;
 use crate::tables::Table;
-use crate::walk::filter::{Check, PATTERN_BYTES_MAX};
 use crate::walk::ranges::Selection;
 
 #[derive(Clone, PartialEq)]

@@ -12,7 +12,7 @@ use super::arm::Checks;
 use super::{Aggregate, Field, Output, Query};
 use crate::context::{Context, Open};
 use crate::direct::shown;
-use crate::walk::filter::Key;
+use crate::tables::keys::Key;
 use crate::walk::ordered::compare;
 use crate::walk::ranges::Reading;
 use crate::walk::{Found, Hits, passes};

@@ -4,11 +4,11 @@ use quorate::schema::Type;
 
 use super::OnTable;
 use crate::SqlValue;
+use crate::access::Operator;
 use crate::direct::Term;
 use crate::direct::query::Comparison;
-use crate::plan::Operator;
 use crate::syntax::{self, ExprId, Kind, Members, Node};
-use crate::walk::filter::Key;
+use crate::tables::keys::Key;
 
 /// Each `OR` inside of an `AND` multiplies the arms.
 const ARMS_MAX: usize = 8;

@@ -6,7 +6,7 @@ use super::{OnTable, Recogniser};
 use crate::direct::Term;
 use crate::direct::query::{Aggregate, Field, Output, Select};
 use crate::syntax::{self, Node, OrderTerm, QueryId, ResultColumn, SourceKind};
-use crate::walk::ordered::can_compare;
+use crate::tables::keys::can_compare;
 
 impl<'t> Recogniser<'t> {
     /// A query, or the count or the existence of its rows.

@@ -16,7 +16,7 @@ use crate::guard::Facts;
 use crate::plan::WideColumns;
 use crate::sqlite::Statement;
 use crate::syntax::Tokens;
-use crate::walk::read;
+use crate::tables::keys::read;
 use crate::{Error, Session, SqlValue};
 
 impl Session {

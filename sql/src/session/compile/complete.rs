@@ -6,13 +6,14 @@ use std::rc::Rc;
 
 use quorate::schema::TextType;
 
+use crate::convert::text_type_name;
 use crate::decimal::Mode;
 use crate::direct::Recogniser;
 use crate::plan::{Planning, Survey};
 use crate::rewrite::Rewriter;
 use crate::session::compile::prepare::{Action, Prepared};
 use crate::syntax::{Edits, Tree};
-use crate::tables::{Table, text_type_name};
+use crate::tables::Table;
 use crate::typing::{Other, Slot, Surroundings, Ty, Typed, type_statement};
 use crate::{Error, ErrorKind, Session};
 

@@ -1,6 +1,6 @@
 //! Compiling a statement again once its plan no longer fits the data.
 
-use crate::plan::follow;
+use crate::tables::statistics::follow;
 use crate::{Error, Session};
 
 impl Session {

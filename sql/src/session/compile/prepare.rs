@@ -12,7 +12,8 @@ use crate::session::pragmas::Pragma;
 use crate::session::run::change::Change;
 use crate::sqlite::Statement;
 use crate::syntax::{self, Body, Control, Tree, Verb};
-use crate::{Column, Error, Session, expiry};
+use crate::tables::expiry;
+use crate::{Column, Error, Session};
 
 /// The statements that a session keeps compiled, and the bytes of their texts.
 const CACHED_STATEMENTS: usize = 256;

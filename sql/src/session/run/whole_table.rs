@@ -7,9 +7,9 @@ use quorate::schema::Type;
 use crate::direct::{Direct, Work, shown};
 use crate::memory::{GATHERED_ROW_BYTES, Meter, length};
 use crate::series::{Series, Values};
+use crate::tables::keys::Key;
 use crate::tables::{Table, TableColumn};
 use crate::walk::Found;
-use crate::walk::filter::Key;
 use crate::{Batch, Error, Session, SqlValue};
 
 /// So many records are copied together, column by column, while they are in the cache.

@@ -2,9 +2,9 @@
 
 use quorate::schema::{FieldId, duration_text};
 
+use super::Table;
 use crate::syntax::Tree;
 use crate::syntax::expiry::Rule;
-use crate::tables::Table;
 use crate::{Error, ErrorKind, quote_name};
 
 /// The rules with the name of each column's field.

@@ -6,7 +6,7 @@
 use quorate::schema::{ClassDef, FieldId, Offsets, Type};
 use quorate::{Dictionary, Record};
 
-use super::filter::Key;
+use super::keys::Key;
 use crate::SqlValue;
 
 /// The place of a column of one of the types that `CREATE TABLE` commonly makes.

@@ -4,93 +4,21 @@
 //! too few. The engine has noted each record before it is tested, so a serializable transaction
 //! still conflicts with a write that would make it pass.
 
-use std::cmp::Ordering;
 use std::ops::{Bound, RangeBounds};
 
 use quorate::schema::Type;
-use quorate::{Dictionary, Record, Value};
+use quorate::{Dictionary, Value};
 
+use crate::access::Operator;
 use crate::bounds::{self, Equal, Span};
 use crate::convert::{from_text, integer};
-use crate::plan::Operator;
 use crate::sqlite::Argument;
-use crate::tables::TableColumn;
+use crate::tables::keys::Key;
 use crate::{Error, SqlValue};
 
 /// Longer ones are left to SQLite, as they are copied for each search.
 const LIST_ITEMS_MAX: usize = 256;
 pub(crate) const PATTERN_BYTES_MAX: usize = 256;
-
-/// A value in the form in which those of one column compare. It needs no text for a date.
-#[derive(Clone, Copy, PartialEq, PartialOrd)]
-pub(crate) enum Key<'a> {
-    Null,
-    Whole(i128),
-    Real(f64),
-    Bytes(&'a [u8]),
-}
-
-impl<'a> Key<'a> {
-    /// True if the column has keys.
-    #[inline]
-    pub(crate) fn fits(column: &TableColumn) -> bool {
-        column.has_keys
-    }
-
-    #[inline(always)]
-    pub(crate) fn read(column: &TableColumn, record: &'a Record<'_>) -> Key<'a> {
-        match &column.spot {
-            Some(spot) => spot.read(record),
-            None => Key::read_slowly(column, record),
-        }
-    }
-
-    fn read_slowly(column: &TableColumn, record: &'a Record<'_>) -> Key<'a> {
-        let (view, field) = (record.view(), column.path[0]);
-        let key = match column.ty {
-            Type::Signed(_) => view.signed(field).map(Key::whole),
-            Type::Unsigned(_) | Type::Autoid => view.unsigned(field).map(Key::whole),
-            Type::Boolean => view.boolean(field).map(Key::whole),
-            Type::Time => view.time_ns(field).map(Key::whole),
-            Type::DateTime => view.datetime_ns(field).map(Key::whole),
-            Type::Enum(_) => view.enumeration(field).map(Key::whole),
-            Type::Float => view.float(field).map(Key::real),
-            _ => view.bytes(field).map(Key::Bytes),
-        };
-        key.unwrap_or(Key::Null)
-    }
-
-    #[inline]
-    pub(crate) fn of(value: &'a Value) -> Key<'a> {
-        match value {
-            Value::Signed(number) | Value::DateTime(number) => Key::whole(*number),
-            Value::Unsigned(number) | Value::Time(number) => Key::whole(*number),
-            Value::Date(number) | Value::Enum(number) => Key::whole(*number),
-            Value::Boolean(value) => Key::whole(*value),
-            Value::Float(number) => Key::real(*number),
-            Value::Double(number) => Key::real(*number),
-            Value::Text(text) => Key::Bytes(text.as_bytes()),
-            Value::Bytes(bytes) => Key::Bytes(bytes),
-            Value::Null | Value::Ref(_) | Value::Struct(_) | Value::List(_) => Key::Null,
-        }
-    }
-
-    #[inline]
-    fn whole(number: impl Into<i128>) -> Key<'a> {
-        Key::Whole(number.into())
-    }
-
-    #[inline]
-    pub(super) fn real(number: impl Into<f64>) -> Key<'a> {
-        let number = number.into();
-        if number.is_nan() { Key::Null } else { Key::Real(number) }
-    }
-
-    #[inline]
-    pub(crate) fn order(self, other: Key<'_>) -> Ordering {
-        self.partial_cmp(&other).unwrap_or(Ordering::Equal)
-    }
-}
 
 /// The keys that may pass a condition.
 #[derive(Clone, Debug)]

@@ -9,8 +9,8 @@ use quorate::schema::{FieldDef, Type};
 use quorate::{Dictionary, Handle, Value};
 use serde_json::Value as Json;
 
+use super::{convert, form, to_sql, widen};
 use crate::SqlValue;
-use crate::convert::{convert, form, to_sql, widen};
 
 pub(crate) fn text(dictionary: &Dictionary, ty: &Type, value: &Value) -> String {
     let mut out = String::new();

@@ -37,6 +37,6 @@ pub(crate) fn plain_type(reported: &str) -> &str {
 }
 
 /// The usual name of a collation that SQLite reports.
-pub(super) fn usual_name(reported: String) -> String {
+pub(crate) fn usual_name(reported: String) -> String {
     NAMES.iter().find(|names| names.1 == reported).map_or(reported, |names| names.0.to_owned())
 }
