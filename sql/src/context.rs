@@ -1,18 +1,20 @@
 //! The state that a session shares with the callbacks of its virtual tables.
 #![allow(clippy::mem_forget)] // inside of `self_cell!`
 
+pub(crate) mod functions;
+
 use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
-use quorate::{Access, BeginError, Client, Connection, Handle, Isolation, Transaction, Value};
+use quorate::{Access, BeginError, Client, Connection, Handle, Isolation, Transaction};
 use self_cell::{MutBorrow, self_cell};
 
 use crate::error::engine;
 use crate::interrupt::Interrupt;
-use crate::rowid::Rowids;
-use crate::write::Writing;
+use crate::rowid::{LastRow, Rowids};
+use crate::write::{Writing, Written};
 use crate::{Error, ErrorKind};
 
 type MaybeTransaction<'c> = Option<Transaction<'c>>;
@@ -82,14 +84,11 @@ impl Open {
     }
 }
 
-/// A row that a statement has written or deleted, with a value for each field of its class.
-pub(crate) type Written = (Handle, Vec<Value>);
-
 #[derive(Default)]
 pub(crate) struct Context {
     /// Set if a node runs the session for one of its clients.
     pub(crate) client: OnceCell<Client>,
-    /// By their names, for [`STORED`](crate::typing::STORED).
+    /// By their names, for [`STORED`](crate::tables::STORED).
     pub(crate) tables: RefCell<foldhash::HashMap<String, Rc<crate::tables::Table>>>,
     /// Cursors hold it too, and end before the transaction does.
     pub(crate) open: RefCell<Option<Rc<Open>>>,
@@ -116,7 +115,7 @@ pub(crate) struct Context {
     /// Beside a file in UTF-16, SQLite orders text in another way than the indexes do.
     pub(crate) is_utf16: Cell<bool>,
     pub(crate) planning: RefCell<crate::plan::Planning>,
-    pub(crate) uncommitted: RefCell<crate::memory::Uncommitted>,
+    pub(crate) uncommitted: RefCell<crate::uncommitted::Uncommitted>,
     pub(crate) interrupt: Arc<Interrupt>,
     pub(crate) counters: Arc<Counters>,
     pub(crate) rowids: Rowids,
@@ -155,6 +154,38 @@ impl Context {
         let mut open = self.open.try_borrow_mut().ok()?;
         let Open::Own(open) = Rc::get_mut(open.as_mut()?)? else { return None };
         open.with_dependent_mut(|_, transaction| transaction.as_mut().map(work))
+    }
+
+    /// The autoid of a new record of the open transaction, which takes one now if it must. None if
+    /// the record is gone, or its class has no autoid.
+    pub(crate) fn early_autoid(&self, handle: Handle) -> Result<Option<i64>, quorate::Error> {
+        self.with_idle(|transaction| transaction.resume()).transpose()?;
+        let Some(open) = self.open.borrow().clone() else { return Ok(None) };
+        let autoid = match open.transaction().autoid(handle) {
+            Err(quorate::Error::Gone(_)) => None,
+            result => result?.map(|autoid| autoid as i64),
+        };
+        if let (LastRow::Awaited(last), Some(autoid)) = (self.rowids.last.get(), autoid)
+            && last == handle
+        {
+            self.rowids.last.set(LastRow::Known(autoid));
+        }
+        Ok(autoid)
+    }
+
+    /// The result of the SQL function `last_insert_rowid()`.
+    pub(crate) fn last_insert_rowid(&self) -> Result<i64, Error> {
+        match self.rowids.last.get() {
+            LastRow::None => Ok(0),
+            LastRow::Known(rowid) => Ok(rowid),
+            LastRow::Awaited(handle) => self.early_autoid(handle)?.ok_or_else(|| {
+                Error::refused(
+                    "last_insert_rowid() is not known: the last insert was rolled back, or its \
+                     table has no integer key, so the rowid is assigned at commit. Declare an \
+                     INTEGER PRIMARY KEY, or commit first",
+                )
+            }),
+        }
     }
 }
 

@@ -214,14 +214,6 @@ fn in_sql(advice: Advice<'_>) -> String {
     }
 }
 
-/// The error of a call that this library made for itself, with fixed text.
-pub(crate) fn internal(error: rusqlite::Error) -> Error {
-    if error.sqlite_error_code() == Some(rusqlite::ErrorCode::OutOfMemory) {
-        return crate::memory::exceeded();
-    }
-    Error::new(ErrorKind::Internal, format!("SQLite failed: {error}"))
-}
-
 pub(crate) fn engine(error: impl Into<quorate::Error>) -> Error {
     error.into().into()
 }

@@ -13,14 +13,15 @@ use quorate::{Access, Database, Isolation};
 use rusqlite::Connection;
 use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
 
+use crate::context::functions::add_stored_function;
 use crate::context::{Context, Open};
 use crate::decimal::Mode;
-use crate::error::{engine, internal};
+use crate::error::engine;
 use crate::guard::{STEPS_PER_LOOK, VOLATILE, add_functions};
 use crate::hidden;
 use crate::memory::{self, Meter};
 use crate::plan::Planning;
-use crate::sqlite::{IS_VOLATILE, READS_VIEW, Statement, add_stored_function};
+use crate::sqlite::{IS_VOLATILE, READS_VIEW, Statement, internal};
 use crate::syntax::{Body, Tree};
 use crate::tables::Tables;
 use crate::typing::{Other, Surroundings, type_statement};

@@ -11,9 +11,9 @@ use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
 use rusqlite::limits::Limit;
 use rusqlite::{Connection, OpenFlags};
 
-use crate::error::{IN_FILES, internal};
+use crate::error::IN_FILES;
 use crate::interrupt::Interrupt;
-use crate::sqlite::{IS_VOLATILE, READS_VIEW, Statement, add_instant_collation};
+use crate::sqlite::{IS_VOLATILE, READS_VIEW, Statement, add_instant_collation, internal};
 use crate::{Error, calendar, casefold, functions};
 
 /// Pragmas that only describe, whatever their argument.

@@ -35,6 +35,7 @@
 mod manual {}
 
 mod access;
+mod account;
 mod addresses;
 mod allowance;
 mod apply;
@@ -68,6 +69,7 @@ mod syntax;
 mod tables;
 mod turns;
 mod typing;
+mod uncommitted;
 mod value;
 mod vtab;
 mod walk;

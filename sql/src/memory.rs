@@ -8,16 +8,14 @@
 use std::sync::Once;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use quorate::{CommitError, DatabaseParams};
+use quorate::DatabaseParams;
 
-use crate::error::engine;
-use crate::sqlite::Argument;
-use crate::syntax::OnViolation;
-use crate::write::{Target, Writing};
-use crate::{Error, ErrorKind, SqlValue, allowance, status};
+use crate::{Error, ErrorKind, SqlValue, account, status};
 
 /// The engine's limit on the writes of one transaction.
 pub(crate) const WRITE_SET_BYTES: u64 = 128 << 20;
+/// One session may take this part of the process's limit.
+const SHARES: u64 = 4;
 /// With less, SQLite might have no room for the statement that raises the limit again.
 pub(crate) const LIMIT_MIN_BYTES: u64 = 16 << 20;
 /// The memory of a machine that does not tell.
@@ -27,8 +25,6 @@ const STEP_BYTES: u64 = 1 << 20;
 /// The cost of a gathered row, and of a written one, beside its values.
 pub(crate) const GATHERED_ROW_BYTES: u64 = 64;
 pub(crate) const WRITTEN_ROW_BYTES: u64 = 256;
-/// A write set has the class and the length of each new record.
-const INSERT_HEAD_BYTES: u64 = 8;
 
 static LIMIT: AtomicU64 = AtomicU64::new(u64::MAX);
 /// The limit that the program has set; 0 for the default.
@@ -44,6 +40,12 @@ pub(crate) fn start() {
 
 pub(crate) fn limit_bytes() -> u64 {
     LIMIT.load(Ordering::Relaxed)
+}
+
+/// The limit of each allowance.
+pub(crate) fn allowance_bytes() -> u64 {
+    start();
+    (limit_bytes() / SHARES).max(LIMIT_MIN_BYTES)
 }
 
 /// Sets the limit; 0 stands for the default.
@@ -93,8 +95,8 @@ fn used_bytes() -> u64 {
 
 #[cold]
 pub(crate) fn exceeded() -> Error {
-    if allowance::is_in_force() {
-        return allowance::Allowance::exceeded();
+    if account::is_in_force() {
+        return allowance_exceeded();
     }
     let message = format!(
         "statement cancelled: it exceeds this process's memory limit for SQL ({} MiB). Process \
@@ -105,10 +107,20 @@ pub(crate) fn exceeded() -> Error {
     Error::new(ErrorKind::Memory, message)
 }
 
+pub(crate) fn allowance_exceeded() -> Error {
+    let message = format!(
+        "statement cancelled: it needs more memory than the node allows (at most {} MiB). \
+         Process fewer rows at a time, or first run PRAGMA memory_limit = 0, which moves the \
+         session to a copy of the data",
+        allowance_bytes() >> 20
+    );
+    Error::new(ErrorKind::Memory, message)
+}
+
 /// Counts memory against the limit, until it is dropped.
 #[derive(Default)]
 pub(crate) struct Meter {
-    bytes: u64,
+    pub(crate) bytes: u64,
     /// Its part of [`METERED`].
     reported: u64,
 }
@@ -142,18 +154,18 @@ impl Meter {
             enforce();
         }
         METERED.fetch_add(self.bytes - self.reported, Ordering::Relaxed);
-        allowance::charge((self.bytes - self.reported) as i64);
+        account::charge((self.bytes - self.reported) as i64);
         self.reported = self.bytes;
-        let has_room = used_bytes() <= limit_bytes() && allowance::has_room(0);
+        let has_room = used_bytes() <= limit_bytes() && account::has_room(0);
         if has_room { Ok(()) } else { Err(exceeded()) }
     }
 
     #[inline]
-    fn lower_to(&mut self, bytes: u64) {
+    pub(crate) fn lower_to(&mut self, bytes: u64) {
         self.bytes = self.bytes.min(bytes);
         if self.reported > self.bytes {
             METERED.fetch_sub(self.reported - self.bytes, Ordering::Relaxed);
-            allowance::charge(-((self.reported - self.bytes) as i64));
+            account::charge(-((self.reported - self.bytes) as i64));
             self.reported = self.bytes;
         }
     }
@@ -163,84 +175,6 @@ impl Drop for Meter {
     #[inline]
     fn drop(&mut self) {
         self.lower_to(0);
-    }
-}
-
-/// An estimate of the memory of a transaction's writes.
-#[derive(Default)]
-pub(crate) struct Uncommitted {
-    pub(crate) meter: Meter,
-    /// The bytes and the records of the transaction before the running statement.
-    before: (u64, usize),
-    /// The rows that the running statement has changed or proposed, at the last look.
-    progress: u64,
-    /// The rows that it was charged for.
-    rows: u64,
-    /// Its new records take at least this much of the write set.
-    inserted_bytes: u64,
-}
-
-impl Uncommitted {
-    pub(crate) fn bytes(&self) -> u64 {
-        self.meter.bytes
-    }
-
-    /// After a rollback to a state that had these bytes.
-    #[inline]
-    pub(crate) fn lower_to(&mut self, bytes: u64) {
-        self.meter.lower_to(bytes);
-    }
-
-    /// `records` is the number that the transaction has written so far.
-    #[inline]
-    pub(crate) fn begin_statement(&mut self, records: usize) {
-        self.before = (self.meter.bytes, records);
-        (self.progress, self.rows, self.inserted_bytes) = (0, 0, 0);
-    }
-
-    /// Keeps the bytes of the records that are new to the transaction: a row that is written again
-    /// and again takes its memory once.
-    #[inline]
-    pub(crate) fn end_statement(&mut self, records: usize) {
-        let (bytes, new) = (self.before.0, records.saturating_sub(self.before.1) as u64);
-        if new < self.rows {
-            self.meter.lower_to(bytes + self.meter.bytes.saturating_sub(bytes) / self.rows * new);
-        }
-    }
-
-    /// Counts a row that SQLite has given to a table, with the arguments of that call.
-    #[inline]
-    pub(crate) fn count(
-        &mut self,
-        target: Target<'_>,
-        writing: &Writing,
-        arguments: &[Argument<'_>],
-    ) -> Result<(), Error> {
-        let progress = writing.changed_rows + writing.proposed.as_ref().map_or(0, Vec::len) as u64;
-        let is_ignoring = writing.on_violation == OnViolation::Ignore;
-        if std::mem::replace(&mut self.progress, progress) == progress && is_ignoring {
-            return Ok(());
-        }
-        let (table, mut bytes, mut stored) = (target.table, 0, INSERT_HEAD_BYTES);
-        for (argument, column) in arguments.iter().skip(2).zip(&table.columns[..table.visible]) {
-            let value = argument.value();
-            bytes += size_of::<SqlValue<'_>>() as u64 + length(&value);
-            // The text of a date or of JSON is longer than the value that is stored.
-            if column.is_text() || matches!(value, SqlValue::Blob(_)) {
-                stored += length(&value);
-            }
-        }
-        let is_insert = arguments.len() > 1 && arguments[0].value() == SqlValue::Null;
-        if is_insert && writing.proposed.is_none() && writing.on_violation != OnViolation::Replace {
-            self.inserted_bytes += stored;
-        }
-        if self.inserted_bytes > WRITE_SET_BYTES {
-            let (bytes, limit_bytes) = (self.inserted_bytes, WRITE_SET_BYTES);
-            return Err(engine(CommitError::TooLarge { bytes, limit_bytes }));
-        }
-        self.rows += 1;
-        let copies = 1 + u64::from(writing.written.is_some());
-        self.meter.add(copies * (WRITTEN_ROW_BYTES + bytes))
     }
 }
 

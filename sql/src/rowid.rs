@@ -9,7 +9,6 @@ use std::sync::{OnceLock, Weak};
 use quorate::{Committed, Handle};
 
 use crate::Error;
-use crate::context::Context;
 
 /// The last inserted row of a session.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -55,40 +54,6 @@ impl Rowids {
             if let (Some(slot), Some(rowid)) = (slot.upgrade(), lasting(handle)) {
                 slot.get_or_init(|| rowid);
             }
-        }
-    }
-}
-
-impl Context {
-    /// The autoid of a new record of the open transaction, which takes one now if it must. None if
-    /// the record is gone, or its class has no autoid.
-    pub(crate) fn early_autoid(&self, handle: Handle) -> Result<Option<i64>, quorate::Error> {
-        self.with_idle(|transaction| transaction.resume()).transpose()?;
-        let Some(open) = self.open.borrow().clone() else { return Ok(None) };
-        let autoid = match open.transaction().autoid(handle) {
-            Err(quorate::Error::Gone(_)) => None,
-            result => result?.map(|autoid| autoid as i64),
-        };
-        if let (LastRow::Awaited(last), Some(autoid)) = (self.rowids.last.get(), autoid)
-            && last == handle
-        {
-            self.rowids.last.set(LastRow::Known(autoid));
-        }
-        Ok(autoid)
-    }
-
-    /// The result of the SQL function `last_insert_rowid()`.
-    pub(crate) fn last_insert_rowid(&self) -> Result<i64, Error> {
-        match self.rowids.last.get() {
-            LastRow::None => Ok(0),
-            LastRow::Known(rowid) => Ok(rowid),
-            LastRow::Awaited(handle) => self.early_autoid(handle)?.ok_or_else(|| {
-                Error::refused(
-                    "last_insert_rowid() is not known: the last insert was rolled back, or its \
-                     table has no integer key, so the rowid is assigned at commit. Declare an \
-                     INTEGER PRIMARY KEY, or commit first",
-                )
-            }),
         }
     }
 }

@@ -19,6 +19,7 @@ use quorate::schema::compare_decimals;
 use quorate::{Access, Connection, Database, Freshness, Index, Isolation};
 use rusqlite::functions::FunctionFlags;
 
+use crate::context::functions::add_session_functions;
 use crate::context::{Context, Counter, Counters};
 use crate::direct::Running;
 use crate::error::engine;
@@ -100,7 +101,7 @@ impl Session {
                 })
             })?;
         }
-        main.trusted(|connection| sqlite::add_session_functions(connection, &context))?;
+        main.trusted(|connection| add_session_functions(connection, &context))?;
         Ok(Session {
             cache: Cache::default(),
             running: None,

@@ -13,73 +13,15 @@ use std::ffi::{CStr, c_char, c_int, c_void};
 use std::marker::PhantomData;
 use std::ptr::{self, NonNull};
 use std::rc::Rc;
+use std::slice;
 
 use quorate::forks::floats::with_standard_floats;
-use rusqlite::functions::FunctionFlags;
-use rusqlite::types::{ToSqlOutput, Value, ValueRef};
 use rusqlite::{Connection, ffi};
 
 use crate::calendar::compare_instant_bytes;
-use crate::context::Context;
 use crate::hidden::plain_type;
 use crate::syntax::{Edits, Tree, may_need_guards};
-use crate::tables::{STORED, stored};
-use crate::vtab::items;
 use crate::{Error, ErrorKind, SqlValue};
-
-/// The context, for an SQL function, which rusqlite wants to be `Send`.
-struct Owned(Rc<Context>);
-
-// SAFETY: its one owner is a connection of the session, and moves with it: see `session::send`.
-unsafe impl Send for Owned {}
-
-impl Owned {
-    fn stored(&self, call: &rusqlite::functions::Context<'_>) -> Option<Value> {
-        let given = match call.get_raw(0) {
-            ValueRef::Integer(number) => number.into(),
-            ValueRef::Real(number) => number.into(),
-            other => other.as_str().ok()?.into(),
-        };
-        let (tables, name) = (self.0.tables.borrow(), call.get_raw(2).as_str().ok()?);
-        let table = tables.get(call.get_raw(1).as_str().ok()?)?;
-        Some(match stored(table, table.columns.iter().find(|it| it.name == name)?, &given)? {
-            SqlValue::Null => Value::Null,
-            SqlValue::Integer(number) => number.into(),
-            SqlValue::Real(number) => number.into(),
-            SqlValue::Text(text) => text.into_owned().into(),
-            SqlValue::Blob(bytes) => bytes.into_owned().into(),
-        })
-    }
-
-    fn last_insert_rowid(&self) -> rusqlite::Result<i64> {
-        self.0.last_insert_rowid().map_err(|error| {
-            let message = error.to_string();
-            self.0.failure.replace(Some(error));
-            rusqlite::Error::UserFunctionError(message.into())
-        })
-    }
-}
-
-pub(crate) fn add_stored_function(
-    connection: &Connection,
-    context: &Rc<Context>,
-) -> rusqlite::Result<()> {
-    let (owned, pure) = (Owned(Rc::clone(context)), FunctionFlags::SQLITE_DETERMINISTIC);
-    connection.create_scalar_function(STORED, 3, pure | FunctionFlags::SQLITE_UTF8, move |call| {
-        Ok(owned.stored(call).map_or(ToSqlOutput::Arg(0), ToSqlOutput::Owned))
-    })
-}
-
-/// Replaces SQLite's `last_insert_rowid()`, which knows nothing of classes, and adds [`STORED`].
-pub(crate) fn add_session_functions(
-    connection: &Connection,
-    context: &Rc<Context>,
-) -> rusqlite::Result<()> {
-    add_stored_function(connection, context)?;
-    let (owned, flags) = (Owned(Rc::clone(context)), FunctionFlags::SQLITE_UTF8);
-    connection
-        .create_scalar_function("last_insert_rowid", 0, flags, move |_| owned.last_insert_rowid())
-}
 
 /// Adds the collation of dates. rusqlite's way would decode both texts for each comparison.
 pub(crate) fn add_instant_collation(connection: &Connection) -> rusqlite::Result<()> {
@@ -452,7 +394,7 @@ impl<'a> Argument<'a> {
             // First, since it converts the text of a file in UTF-16.
             let length = ffi::sqlite3_value_bytes(self.0) as usize;
             let start = ffi::sqlite3_value_blob(self.0).cast::<u8>();
-            if start.is_null() { &[] } else { std::slice::from_raw_parts(start, length) }
+            if start.is_null() { &[] } else { slice::from_raw_parts(start, length) }
         }
     }
 }
@@ -461,6 +403,15 @@ impl<'a> Argument<'a> {
 #[inline]
 pub(crate) fn parts(bytes: &[u8]) -> (*const c_char, u64) {
     (if bytes.is_empty() { c"".as_ptr() } else { bytes.as_ptr().cast() }, bytes.len() as u64)
+}
+
+/// # Safety
+///
+/// `start` leads to `count` items that stay valid for `'a`, or `count` is 0.
+#[inline]
+pub(crate) unsafe fn items<'a, T>(start: *const T, count: c_int) -> &'a [T] {
+    // SAFETY: the caller's promise.
+    if count <= 0 { &[] } else { unsafe { slice::from_raw_parts(start, count as usize) } }
 }
 
 /// A copy of a C string.
@@ -488,4 +439,12 @@ fn last_error(connection: &Connection, code: c_int, otherwise: ErrorKind) -> Err
     // The message quotes the statement, whose control characters must not reach a terminal.
     let shown = |c: char| if c.is_control() { c.escape_debug().to_string() } else { c.into() };
     Error::new(kind, message.chars().map(shown).collect::<String>()).with_sqlite_code(code)
+}
+
+/// The error of a call that this library made for itself, with fixed text.
+pub(crate) fn internal(error: rusqlite::Error) -> Error {
+    if error.sqlite_error_code() == Some(rusqlite::ErrorCode::OutOfMemory) {
+        return crate::memory::exceeded();
+    }
+    Error::new(ErrorKind::Internal, format!("SQLite failed: {error}"))
 }

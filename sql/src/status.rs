@@ -7,7 +7,7 @@ use std::{mem, ptr};
 
 use rusqlite::{Connection, ffi};
 
-use crate::allowance;
+use crate::account;
 
 /// The functions of SQLite's own allocator, once it is wrapped.
 struct Allocator {
@@ -48,7 +48,7 @@ pub(crate) fn has_deferred_violation(connection: &Connection) -> bool {
     now != 0
 }
 
-/// Lets SQLite's allocator charge `allowance`. False if SQLite has started, or the second time.
+/// Lets SQLite's allocator charge `account`. False if SQLite has started, or the second time.
 pub(crate) fn wrap_allocator() -> bool {
     // SAFETY: the fields are optional functions and a pointer, for which zero is none.
     let mut methods: ffi::sqlite3_mem_methods = unsafe { mem::zeroed() };
@@ -74,13 +74,13 @@ pub(crate) fn wrap_allocator() -> bool {
 }
 
 unsafe extern "C" fn allocate(bytes: c_int) -> *mut c_void {
-    let own = WRAPPED.get().filter(|_| allowance::has_room(bytes.unsigned_abs().into()));
+    let own = WRAPPED.get().filter(|_| account::has_room(bytes.unsigned_abs().into()));
     let Some(own) = own else { return ptr::null_mut() };
     // SAFETY: SQLite's call is passed on, and only a block of its allocator is measured.
     unsafe {
         let block = (own.allocate)(bytes);
         if !block.is_null() {
-            allowance::charge((own.size)(block).into());
+            account::charge((own.size)(block).into());
         }
         block
     }
@@ -90,7 +90,7 @@ unsafe extern "C" fn free(block: *mut c_void) {
     let Some(own) = WRAPPED.get() else { return };
     // SAFETY: SQLite gives a block of its allocator, and never null.
     unsafe {
-        allowance::charge(-i64::from((own.size)(block)));
+        account::charge(-i64::from((own.size)(block)));
         (own.free)(block);
     }
 }
@@ -100,12 +100,12 @@ unsafe extern "C" fn resize(block: *mut c_void, bytes: c_int) -> *mut c_void {
     // SAFETY: as for `free`. After a refusal the block stays as it is, as SQLite expects.
     unsafe {
         let before = (own.size)(block);
-        if bytes > before && !allowance::has_room(bytes.abs_diff(before).into()) {
+        if bytes > before && !account::has_room(bytes.abs_diff(before).into()) {
             return ptr::null_mut();
         }
         let resized = (own.resize)(block, bytes);
         if !resized.is_null() {
-            allowance::charge(i64::from((own.size)(resized)) - i64::from(before));
+            account::charge(i64::from((own.size)(resized)) - i64::from(before));
         }
         resized
     }

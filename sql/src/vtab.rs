@@ -11,7 +11,7 @@
 use std::ffi::{CStr, CString, c_char, c_int, c_void};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
-use std::{mem, ptr, slice};
+use std::{mem, ptr};
 
 use quorate::schema::Type;
 use rusqlite::{Connection, ffi};
@@ -19,13 +19,14 @@ use rusqlite::{Connection, ffi};
 use crate::access::Operator;
 use crate::calendar::plain_date;
 use crate::context::Context;
-use crate::error::internal;
 use crate::filter::Check;
 use crate::hidden;
 use crate::matching;
 use crate::plan::{self, Choice, Condition, Request, Survey, nearest};
 use crate::rowid::unless_refused;
-use crate::sqlite::{Argument, CALLS_MATCH, FEARS_ROW_VALUES, HAS_MATCH, IS_VOLATILE, parts, text};
+use crate::sqlite::{
+    Argument, CALLS_MATCH, FEARS_ROW_VALUES, HAS_MATCH, IS_VOLATILE, internal, items, parts, text,
+};
 use crate::tables::keys::Key;
 use crate::tables::matcher::Matcher;
 use crate::tables::spot::Form;
@@ -219,15 +220,6 @@ unsafe fn release<T>(raw: *mut T) -> c_int {
     // SAFETY: the caller's promise.
     let boxed = unsafe { Box::from_raw(raw) };
     catch_unwind(AssertUnwindSafe(|| drop(boxed))).map_or(ffi::SQLITE_ERROR, |()| ffi::SQLITE_OK)
-}
-
-/// # Safety
-///
-/// `start` leads to `count` items that stay valid for `'a`, or `count` is 0.
-#[inline]
-pub(crate) unsafe fn items<'a, T>(start: *const T, count: c_int) -> &'a [T] {
-    // SAFETY: the caller's promise.
-    if count <= 0 { &[] } else { unsafe { slice::from_raw_parts(start, count as usize) } }
 }
 
 unsafe extern "C" fn free(binding: *mut c_void) {

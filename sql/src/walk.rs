@@ -23,12 +23,13 @@ use smallvec::SmallVec;
 
 use crate::access::{Access, IndexAccess, Operator, Plan};
 use crate::bounds::{self, Equal, Span};
-use crate::context::{Context, Open, Written};
+use crate::context::{Context, Open};
 use crate::convert::{parse_reference, reference_text};
 use crate::filter::Check;
 use crate::sqlite::Argument;
 use crate::tables::keys::{put_column, read};
 use crate::tables::{Table, TableColumn};
+use crate::write::Written;
 use crate::{Error, SqlValue, to_sql};
 use nearest::Neighbours;
 use ranges::{Range, Reading, Selection};

@@ -8,13 +8,15 @@ use quorate::schema::{ClassId, ValueError};
 use quorate::{Handle, MultiplyHasher, Transaction, Value};
 use smallvec::SmallVec;
 
-use crate::context::Written;
 use crate::convert::{integer, misfit};
 use crate::rowid::{LastRow, Rowids};
 use crate::sqlite::Argument;
 use crate::syntax::OnViolation;
 use crate::tables::{Table, TableIndex};
 use crate::{Error, ErrorKind, SqlValue};
+
+/// A row that a statement has written or deleted, with a value for each field of its class.
+pub(crate) type Written = (Handle, Vec<Value>);
 
 /// A row with the new values of some fields, by their positions.
 type Blocked = (Handle, Vec<(usize, Value)>);

@@ -28,7 +28,7 @@ use crate::session::pragmas::Pragma;
 use crate::syntax::Control;
 use crate::syntax::{Kind, Tokens};
 use crate::tables::Table;
-use crate::{Error, ErrorKind, Session, StatementKind, allowance};
+use crate::{Error, ErrorKind, Session, StatementKind, account};
 
 /// The memory that compiling takes outside of SQLite, for each token of a statement.
 const TOKEN_BYTES: u64 = 128;
@@ -76,7 +76,7 @@ impl Session {
         self.refresh()?;
         let interrupt = Arc::clone(&self.context.interrupt);
         let describe = || self.describe(sql).map(|it| it.kind);
-        let kind = allowance::interruptible(Arc::clone(&interrupt), describe);
+        let kind = account::interruptible(Arc::clone(&interrupt), describe);
         if !matches!(kind, Ok(StatementKind::Transaction)) && interrupt.is_due() {
             // A pass may have taken the refusal of memory for an answer, so its result must go.
             self.is_stale = true;

@@ -15,7 +15,7 @@ use std::rc::Rc;
 use quorate::{Committed, Handle, Value};
 
 use crate::casefold::ignores_case;
-use crate::context::{Context, Written};
+use crate::context::Context;
 use crate::convert::reference_text;
 use crate::guard::Facts;
 use crate::session::compile::prepare::{Action, Prepared, mixed_with_catalog};
@@ -23,7 +23,7 @@ use crate::sqlite::Statement;
 use crate::syntax::{self, Edits, ExprId, Node, OnViolation, Span, Tree, Verb, Write};
 use crate::tables::Table;
 use crate::value::OwnedRow;
-use crate::write::{Target, Writing};
+use crate::write::{Target, Writing, Written};
 use crate::{Error, ErrorKind, Session, SqlValue, StatementKind, quote_name, to_sql};
 
 pub(crate) struct Change {

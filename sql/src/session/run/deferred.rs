@@ -11,13 +11,13 @@ use std::rc::Rc;
 use quorate::forks::floats::with_standard_floats;
 use quorate::{Access, CommitHandle, CommitOptions, Committed, FreshError, Transaction};
 
-use crate::context::Written;
 use crate::error::engine;
 use crate::rowid::LastRow;
 use crate::session::compile::prepare::Action;
 use crate::session::run::attempts::{Attempts, has_read_too_much, unconfirmed};
 use crate::session::run::change::Changed;
 use crate::value::OwnedRow;
+use crate::write::Written;
 use crate::{Batch, Error, Params, Session, turns};
 
 /// The state in which [`Session::write_deferred`] leaves a statement.
