@@ -2,8 +2,7 @@
 //!
 //! `account` counts it while a thread works for the session, and `memory` has its limit.
 
-use crate::account;
-use crate::account::DEPTH_BYTES_MAX;
+use crate::account::{self, DEPTH_BYTES_MAX};
 use crate::memory::{self, Meter};
 use crate::{Error, status};
 

@@ -31,7 +31,7 @@ self_cell!(
 /// The transaction in which statements run.
 pub(crate) enum Open {
     Own(Own),
-    /// The program's, for one statement; see `lent`.
+    /// The program's, for one statement; see `session::lent`.
     Lent(&'static Transaction<'static>),
 }
 

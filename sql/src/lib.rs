@@ -21,14 +21,23 @@
 //!
 //! # The way of a statement
 //!
-//! `tokens` and `shape` find the parts that SQLite cannot do on virtual tables. `prepare` compiles
-//! the rest under the eyes of `guard`. The session begins the engine's transaction, and SQLite
-//! calls back through `vtab`: `plan` chooses an index, `walk` reads, `write` writes. SQLite never
-//! commits anything of the engine's; `transaction` does. Introspection and DDL run on `catalog`, a
-//! second SQLite connection with an empty ordinary table for each class.
-//! `typing` converts what is compared with a column as a write would.
-//! `direct` runs the plainest statements on one table without SQLite.
-//! `confined` and `allowance` hold a session that a node runs for a client to its limits.
+//! 1. `syntax`, the one parser, makes a tree of the text. `session::compile` takes out the parts
+//!    that SQLite cannot do on virtual tables, and lets it compile the rest under the eyes of
+//!    `guard`. SQLite asks `plan`, through `vtab`, how to read each table.
+//! 2. `typing` edits the statement on that tree, so that decimals stay exact and a value that is
+//!    compared with a column is converted as a write would. `rewrite` adds edits that give the same
+//!    rows sooner. SQLite compiles the edited text, and the session keeps the result in its cache.
+//! 3. `session::run` runs it in a transaction of the engine. SQLite calls back through `vtab`:
+//!    `walk` reads, and `write` writes. `direct` runs the plainest statements on one table without
+//!    SQLite.
+//! 4. `session::transaction` commits. SQLite never commits anything of the engine's.
+//!
+//! Introspection and DDL go through `session::schema`, which has a second SQLite connection with an
+//! empty ordinary table for each class. `session::confined` and `allowance` hold a session that a
+//! node runs for a client to its limits.
+//!
+//! A module imports only modules below it; `tests/tidy/modules.rs` holds the complete order. Only
+//! the modules in `session` know a [`Session`].
 
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/guides/sql.md")]

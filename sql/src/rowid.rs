@@ -24,7 +24,7 @@ pub(crate) enum LastRow {
 #[derive(Default)]
 pub(crate) struct Rowids {
     pub(crate) last: Cell<LastRow>,
-    /// The rows of the open transaction for which the program has an [`AwaitedRow`](crate::AwaitedRow).
+    /// The rows of the open transaction for which the program has an `AwaitedRow`.
     pub(crate) awaited: RefCell<Vec<(Handle, Weak<OnceLock<i64>>)>>,
     /// The records that a statement updates or deletes in a lent transaction.
     pub(crate) touched: RefCell<Vec<Handle>>,

@@ -20,8 +20,6 @@ use crate::access::Operator;
 use crate::calendar::plain_date;
 use crate::context::Context;
 use crate::filter::Check;
-use crate::hidden;
-use crate::matching;
 use crate::plan::{self, Choice, Condition, Request, Survey, nearest};
 use crate::rowid::unless_refused;
 use crate::sqlite::{
@@ -34,6 +32,7 @@ use crate::tables::{Table, Tables};
 use crate::walk::{Cursor, Search, Walk};
 use crate::write::{self, Target};
 use crate::{Error, ErrorKind, SqlValue};
+use crate::{hidden, matching};
 
 #[derive(Clone)]
 struct Binding {

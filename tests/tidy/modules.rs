@@ -12,8 +12,12 @@ use crate::source::Source;
 /// The layers of a crate, the lowest first.
 type Layers = &'static [&'static [&'static str]];
 
-const CRATES: [(&str, Layers); 3] =
-    [("cluster/replica/src/", REPLICA), ("cluster/src/", CLUSTER), ("cli/src/", CLI)];
+const CRATES: [(&str, Layers); 4] = [
+    ("cluster/replica/src/", REPLICA),
+    ("cluster/src/", CLUSTER),
+    ("sql/src/", SQL),
+    ("cli/src/", CLI),
+];
 
 const REPLICA: Layers = &[
     // The types that all layers share.
@@ -47,6 +51,38 @@ const CLUSTER: Layers = &[
     &["runtime"],
     &["database"],
     &["exdb"],
+];
+
+const SQL: Layers = &[
+    // Errors, the text of statements, and values with their conversions.
+    &["access", "addresses", "calendar", "error"],
+    &["interrupt", "rowid", "syntax", "value"],
+    &["casefold", "convert", "series", "turns"],
+    &["decimal", "hidden", "numeric"],
+    // The limits on memory.
+    &["account"],
+    &["status"],
+    &["memory"],
+    &["allowance"],
+    // SQLite's statements and connections, which know no class.
+    &["functions", "sqlite"],
+    &["guard"],
+    // The classes as tables, and what a statement or a condition means on them.
+    &["tables"],
+    &["bounds", "matching"],
+    &["filter", "typing"],
+    &["rewrite"],
+    // Changes of the schema.
+    &["apply", "declared", "edit"],
+    // Planning, writing and reading.
+    &["plan", "write"],
+    &["uncommitted"],
+    &["context"],
+    &["walk"],
+    // The two ways to run a statement: without SQLite, and through its callbacks.
+    &["direct", "vtab"],
+    // The sessions.
+    &["file", "session"],
 ];
 
 const CLI: Layers = &[

@@ -103,7 +103,7 @@ fn a_full_join_on_a_file_has_no_extra_row_and_keeps_its_indexes() {
     .unwrap();
     let join = "SELECT count(*) FROM p CROSS JOIN v FULL JOIN r ON id = c WHERE c IS NULL";
     let extra: i64 = file.query_row(join, [], |row| row.get(0)).unwrap();
-    assert_eq!(extra, 1, "SQLite is corrected: delete shape/right_joins.rs");
+    assert_eq!(extra, 1, "SQLite is corrected: delete sqlite/right_joins.rs");
 
     let mut session = quorate_sql::FileSession::new(&database, file, || false).unwrap();
     let mut run = |sql: &str| {
