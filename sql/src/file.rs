@@ -18,7 +18,6 @@ use crate::context::{Context, Open};
 use crate::decimal::Mode;
 use crate::error::engine;
 use crate::guard::{STEPS_PER_LOOK, VOLATILE, add_functions};
-use crate::hidden;
 use crate::memory::{self, Meter};
 use crate::plan::Planning;
 use crate::sqlite::{IS_VOLATILE, READS_VIEW, Statement, internal};
@@ -26,7 +25,7 @@ use crate::syntax::{Body, Tree};
 use crate::tables::Tables;
 use crate::typing::{Other, Surroundings, type_statement};
 use crate::value::OwnedRow;
-use crate::{Column, Error, ErrorKind, Params, SqlValue, vtab};
+use crate::{Column, Error, ErrorKind, Params, SqlValue, hidden, vtab};
 
 /// A connection to a file, which also reads the classes of a database.
 pub struct FileSession {
@@ -177,8 +176,8 @@ impl FileSession {
                 .is_some_and(|it| it.column(column).is_some_and(|at| it.columns[at].is_decimal()))
         })?;
         Some(format!(
-            "a view or trigger reads {table}.{column}, so calculations with that decimal are rounded \
-             to about 15 digits. Read the class itself"
+            "a view or trigger reads {table}.{column}, so calculations with that decimal are \
+             rounded to about 15 digits. Read the class itself"
         ))
     }
 

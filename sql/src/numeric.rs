@@ -72,8 +72,8 @@ impl Marks {
         let is_text = |(column, text_type): &(String, TextType)| {
             let name = crate::convert::text_type_name(*text_type);
             format!(
-                "{table}.{column} becomes plain TEXT, which is neither checked nor compared by value, \
-                 because its type has a size. Declare it {name} alone"
+                "{table}.{column} becomes plain TEXT, which is neither checked nor compared by \
+                 value, because its type has a size. Declare it {name} alone"
             )
         };
         self.left_out.iter().map(warning).chain(self.look_alike.iter().map(is_text)).collect()

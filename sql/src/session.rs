@@ -449,7 +449,10 @@ impl Session {
                 .trusted(|it| it.query_row("SELECT CAST(? AS TEXT)", [number], |row| row.get(0)))?,
             _ => None,
         };
-        let is_same = |old: &String| matches!(&digits, SqlValue::Text(new) if compare_decimals(new, old).is_eq());
+        let is_same = |old: &String| match &digits {
+            SqlValue::Text(new) => compare_decimals(new, old).is_eq(),
+            _ => false,
+        };
         Ok(old.filter(is_same).map_or_else(|| digits.clone().into_owned(), SqlValue::from))
     }
 

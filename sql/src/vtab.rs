@@ -31,8 +31,7 @@ use crate::tables::spot::Form;
 use crate::tables::{Table, Tables};
 use crate::walk::{Cursor, Search, Walk};
 use crate::write::{self, Target};
-use crate::{Error, ErrorKind, SqlValue};
-use crate::{hidden, matching};
+use crate::{Error, ErrorKind, SqlValue, hidden, matching};
 
 #[derive(Clone)]
 struct Binding {

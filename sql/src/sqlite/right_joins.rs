@@ -89,7 +89,10 @@ fn hide(
     let is_alias = |id: ExprId| {
         let Node::Column { table: None, name } = *tree.node(id) else { return false };
         let name = tree.name(name);
-        results.iter().any(|it| matches!(*it, ResultColumn::Value { alias: Some(alias), .. } if tree.is_named(alias, &name)))
+        results.iter().any(|it| match *it {
+            ResultColumn::Value { alias: Some(alias), .. } => tree.is_named(alias, &name),
+            _ => false,
+        })
     };
     for term in conditions.iter().flat_map(|it| tree.terms(*it, Operator::And)) {
         if may_prefer_null(tree, term, is_alias, is_nested) {
