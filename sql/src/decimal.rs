@@ -189,6 +189,7 @@ fn refusal(text: impl Into<String>) -> Error {
 
 fn no_decimal(value: ValueRef<'_>) -> Error {
     refusal(match value {
+        ValueRef::Text(text) if Number::parse(text).is_some() => TOO_LONG.to_owned(),
         ValueRef::Text(text) => {
             let text = String::from_utf8_lossy(text);
             format!("{} is not a decimal", crate::convert::describe(&(&*text).into()))

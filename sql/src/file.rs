@@ -109,6 +109,7 @@ impl FileSession {
         planning.has_or = true; // perhaps in a view
         self.context.planning.replace(planning);
         self.context.is_planned.set(false);
+        self.take_view_reads();
         let mut compiled = Statement::verbatim(&self.connection, sql);
         if self.context.is_planned.get() {
             let encoding: String = self
@@ -166,11 +167,13 @@ impl FileSession {
         }
     }
 
+    fn take_view_reads(&self) -> Vec<(String, String)> {
+        std::mem::take(&mut *self.view_reads.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
     /// The file keeps the text of a view or trigger as it was written.
     fn warning_of_views(&self) -> Option<String> {
-        let reads =
-            std::mem::take(&mut *self.view_reads.lock().unwrap_or_else(PoisonError::into_inner));
-        let (table, column) = reads.into_iter().find(|(table, column)| {
+        let (table, column) = self.take_view_reads().into_iter().find(|(table, column)| {
             self.tables
                 .find(table)
                 .is_some_and(|it| it.column(column).is_some_and(|at| it.columns[at].is_decimal()))

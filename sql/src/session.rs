@@ -439,7 +439,7 @@ impl Session {
     ) -> Result<SqlValue<'static>, Error> {
         let digits = values[parameter].borrowed();
         let found = numbers.binary_search_by_key(&parameter, |number| number.0);
-        let number = found.map_or(digits.borrowed(), |at| numbers[at].1.borrowed());
+        let number = found.map_or(&values[parameter], |at| &numbers[at].1).borrowed();
         let old: Option<String> = match number {
             _ if slot == Slot::Number => return Ok(number.into_owned()),
             SqlValue::Integer(number) => Some(number.to_string()),
@@ -449,11 +449,10 @@ impl Session {
                 .trusted(|it| it.query_row("SELECT CAST(? AS TEXT)", [number], |row| row.get(0)))?,
             _ => None,
         };
-        let is_same = |old: &String| match &digits {
-            SqlValue::Text(new) => compare_decimals(new, old).is_eq(),
-            _ => false,
-        };
-        Ok(old.filter(is_same).map_or_else(|| digits.clone().into_owned(), SqlValue::from))
+        Ok(match (old, digits) {
+            (Some(old), SqlValue::Text(new)) if compare_decimals(&new, &old).is_eq() => old.into(),
+            (_, digits) => digits.into_owned(),
+        })
     }
 
     /// Follows a change of the schema, made here or on another node. An open transaction keeps the

@@ -89,10 +89,7 @@ fn hide(
     let is_alias = |id: ExprId| {
         let Node::Column { table: None, name } = *tree.node(id) else { return false };
         let name = tree.name(name);
-        results.iter().any(|it| match *it {
-            ResultColumn::Value { alias: Some(alias), .. } => tree.is_named(alias, &name),
-            _ => false,
-        })
+        results.iter().filter_map(ResultColumn::alias).any(|alias| tree.is_named(alias, &name))
     };
     for term in conditions.iter().flat_map(|it| tree.terms(*it, Operator::And)) {
         if may_prefer_null(tree, term, is_alias, is_nested) {

@@ -1,5 +1,5 @@
-//! The words on indexes that SQLite lacks: `USING` in `CREATE INDEX`, and `ALTER INDEX`. SQLite sees
-//! `USING` at most in a comment, which `sqlite_master` keeps.
+//! The words on indexes that SQLite lacks: `USING` in `CREATE INDEX`, and `ALTER INDEX`. SQLite
+//! sees `USING` at most in a comment, which `sqlite_master` keeps.
 
 use std::borrow::Cow;
 

@@ -138,7 +138,10 @@ impl<'s> Tree<'s> {
 
     /// True for `count(*)` or `count(1)`.
     pub(crate) fn counts_rows(&self, call: &Call) -> bool {
-        let is_number = |id: &ExprId| matches!(*self.node(*id), Node::Literal(at) if self.tokens[at].kind == Kind::Number);
+        let is_number = |id: &ExprId| match *self.node(*id) {
+            Node::Literal(at) => self.tokens[at].kind == Kind::Number,
+            _ => false,
+        };
         call.is_plain() && self.is_named(call.name, "count") && call.arguments.iter().all(is_number)
     }
 

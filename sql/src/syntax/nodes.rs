@@ -347,6 +347,10 @@ pub(crate) enum ResultColumn {
 }
 
 impl ResultColumn {
+    pub(crate) fn alias(&self) -> Option<usize> {
+        if let ResultColumn::Value { alias, .. } = self { *alias } else { None }
+    }
+
     pub(crate) fn value(&self) -> Option<ExprId> {
         if let ResultColumn::Value { value, .. } = self { Some(*value) } else { None }
     }

@@ -1,7 +1,9 @@
 //! Gives the columns of a compound query one type. SQLite takes the collation of the first part,
 //! and compares the values of each part as they are.
 
-use super::expressions::Expression;
+use std::collections::BTreeMap;
+
+use super::expressions::{Expression, Form};
 use super::scopes::{Field, Relation};
 use super::types::mixture;
 use super::{Ty, Typer};
@@ -12,6 +14,9 @@ use crate::syntax::{Common, Compound, ExprId, Node, QueryId, SelectId, Span, quo
 const TIMES_BEFORE_TEXT: &str = "this UNION treats different texts for the same time as equal, \
     because its first SELECT has a date or time in that column. To keep them distinct, put the \
     SELECT with the text first";
+
+/// The texts before and behind some columns, by their positions.
+type Around = BTreeMap<usize, (String, String)>;
 
 impl Typer<'_, '_> {
     /// The results of the parts of a compound query. `own` as for [`Typer::query_for`].
@@ -50,9 +55,7 @@ impl Typer<'_, '_> {
             let decimals = decimal_columns(&arms);
             let is_new = |at: &usize| !known.contains(at) && !arms[0].fields[*at].ty.is_decimal();
             if own.is_none() || !decimals.iter().any(is_new) {
-                for (at, (arm, part)) in arms.iter_mut().zip(parts).enumerate() {
-                    self.share_decimals(arm, *part, &decimals, at == 0);
-                }
+                self.share_types(&mut arms, parts, &decimals);
                 self.order_by_positions(id, &arms);
                 return Ok(arms);
             }
@@ -70,32 +73,52 @@ impl Typer<'_, '_> {
         sources.any(|join| tree[join.source].table().is_some_and(|it| tree.is_named(it, &name)))
     }
 
-    /// Makes decimals of the numbers that stand where another part has a decimal.
-    fn share_decimals(
-        &mut self,
-        arm: &mut Relation,
-        part: SelectId,
-        columns: &[usize],
-        is_first: bool,
-    ) {
-        let mut wrapped = Vec::new();
-        for at in columns {
-            let field = &mut arm.fields[*at];
-            if !field.values.is_empty() {
-                self.share_decimal(field, is_first);
-            } else if needs_decimal(&field.ty, is_first) {
-                self.read_exactly(field.definition.take());
-                field.ty = if matches!(field.ty, Ty::Null) { Ty::Null } else { Ty::Decimal };
-                wrapped.push(*at);
+    /// Makes decimals of the numbers in these columns, and gives a leading NULL a collation.
+    fn share_types(&mut self, arms: &mut [Relation], parts: &[SelectId], decimals: &[usize]) {
+        let mut around = self.collate_nulls(arms);
+        for (at, (arm, part)) in arms.iter_mut().zip(parts).enumerate() {
+            for column in decimals {
+                let field = &mut arm.fields[*column];
+                if !field.values.is_empty() {
+                    self.share_decimal(field, at == 0);
+                } else if needs_decimal(&field.ty, at == 0) {
+                    self.read_exactly(field.definition.take());
+                    field.ty = if matches!(field.ty, Ty::Null) { Ty::Null } else { Ty::Decimal };
+                    around.insert(*column, self.enclosure());
+                }
+            }
+            if !around.is_empty() {
+                self.wrap_columns(*part, arm, std::mem::take(&mut around));
             }
         }
-        if wrapped.is_empty() {
-            return;
+    }
+
+    /// Gives each NULL of the first part the collation of the column that follows it. Returns the
+    /// edits for the columns of `*`.
+    fn collate_nulls(&mut self, arms: &[Relation]) -> Around {
+        let mut around = Around::new();
+        let known =
+            arms[0].fields.iter().enumerate().filter(|_| arms.iter().all(|it| !it.is_partial));
+        for (at, field) in known.filter(|(_, field)| matches!(field.ty, Ty::Null)) {
+            let mut types = arms.iter().filter_map(|arm| Some(&arm.fields.get(at)?.ty));
+            let column = types.find(|ty| !matches!(ty, Ty::Null)).and_then(Ty::column);
+            let Some(column) = column.filter(|it| it.collation() != "BINARY" && !it.is_decimal())
+            else {
+                continue;
+            };
+            let edit = ("(".to_owned(), format!(") COLLATE {}", column.collation()));
+            match field.values.first() {
+                Some(value) => self.edits.wrap(value.span, edit.0, edit.1),
+                None => drop(around.insert(at, edit)),
+            }
         }
-        // A column of `*` has no expression to edit.
+        around
+    }
+
+    /// A column of `*` has no expression to edit, so its `SELECT` becomes a subquery.
+    fn wrap_columns(&mut self, part: SelectId, arm: &Relation, mut around: Around) {
         let column = |(at, field): (usize, &Field)| {
-            let (before, after) =
-                if wrapped.contains(&at) { self.enclosure() } else { Default::default() };
+            let (before, after) = around.remove(&at).unwrap_or_default();
             format!("{before}c{at}{after} AS {}", quote_name(&field.name))
         };
         let columns: Vec<String> = arm.fields.iter().enumerate().map(column).collect();
@@ -122,7 +145,7 @@ impl Typer<'_, '_> {
             if needs_decimal(&value.ty, is_first) {
                 self.enclose_leniently(value);
                 value.ty = if matches!(value.ty, Ty::Null) { Ty::Null } else { Ty::Decimal };
-                value.form = super::expressions::Form::Other;
+                value.form = Form::Other;
             } else if is_first && matches!(value.ty, Ty::Text) {
                 self.edits.wrap(value.span, "(", format!(") COLLATE {COLLATION}"));
             }

@@ -107,6 +107,7 @@ impl Typer<'_, '_> {
     pub(super) fn refuse_inexact(&mut self, what: &str) {
         let text =
             format!("{what} would not be exact on a decimal. CAST the decimal AS REAL or INTEGER");
+        self.has_decimals = true;
         self.refusal = Some(Error::refused(text));
     }
 

@@ -4,12 +4,15 @@
 use quorate::schema::Type;
 
 use super::expressions::Expression;
-use super::{Origin, Ty, Typer, UNCONVERTED};
+use super::{Origin, Ty, Typer};
 use crate::calendar::instant_ns;
 use crate::convert::{declared_type, describe};
 use crate::syntax::{Kind, Token};
 use crate::tables::stored;
 use crate::{Error, ErrorKind, SqlValue};
+
+const UNCONVERTED: &str = "the values in this statement's conditions are compared without \
+    conversion. Write them exactly as a query returns them";
 
 const WIDER: &str = "a FLOAT4 is compared with a column of another type, so numbers with more than \
     7 digits may not match. Use the same type for both columns";

@@ -50,11 +50,11 @@ pub(crate) use types::Ty;
 /// Each tree has a limited depth, but views can read views without end.
 const DEPTH_MAX: usize = 160;
 
-const UNCONVERTED: &str = "the values in this statement's conditions are compared without \
-    conversion. Write them exactly as a query returns them";
+const UNANALYSED: &str = "this statement could not be analysed, so its values are compared without \
+    conversion. Simplify it, and report it as a bug";
 
-const INEXACT: &str = "this statement is too complex to calculate exactly with its decimals, so \
-    it may round them or compare them as text. Simplify it";
+const INEXACT: &str = "this statement could not be analysed, so it may round its decimals or \
+    compare them as text. Simplify it, and report it as a bug";
 
 /// A table that is no class.
 pub(crate) enum Other {
@@ -142,7 +142,7 @@ pub(crate) struct Typed<'t> {
 impl Typed<'_> {
     /// The warning for a statement that has to run without its edits, or some of them.
     pub(crate) fn if_unedited(&self) -> &'static str {
-        if self.has_decimals { INEXACT } else { UNCONVERTED }
+        if self.has_decimals { INEXACT } else { UNANALYSED }
     }
 }
 
@@ -165,6 +165,8 @@ struct Typer<'t, 'a> {
     recursive: Vec<QueryId>,
     depth: usize,
     steps: usize,
+    /// A part of the statement was skipped.
+    is_partial: bool,
     has_union: bool,
     has_decimals: bool,
     /// Whether the comparison that is being read is [risky](Doubt::is_risky).
@@ -188,12 +190,12 @@ pub(crate) fn type_statement<'t>(
     typer.read_inexactly(&result);
     typer.settle_definitions();
     let parameters = typer.finish_parameters();
-    let has_decimals = typer.has_decimals || tree.is_partial && typer.may_name_decimal();
-    let Typer { edits, bindings, has_union, warnings, refusal, .. } = typer;
+    let has_decimals = typer.has_decimals || typer.is_partial && typer.may_name_decimal();
+    let Typer { edits, bindings, is_partial, has_union, warnings, refusal, .. } = typer;
     let types = result.types();
     let mut typed =
         Typed { edits, bindings, types, has_union, parameters, warnings, refusal, has_decimals };
-    if tree.is_partial {
+    if is_partial {
         typed.warnings.push(typed.if_unedited().to_owned());
     }
     Ok(typed)
@@ -239,6 +241,7 @@ impl<'t, 'a> Typer<'t, 'a> {
             recursive: Vec::new(),
             depth,
             steps: 0,
+            is_partial: tree.is_partial,
             has_union: false,
             has_decimals: false,
             is_risky,
@@ -278,7 +281,7 @@ impl<'t, 'a> Typer<'t, 'a> {
         read: impl FnOnce(&mut Self) -> Result<T, Error>,
     ) -> Result<T, Error> {
         if self.depth >= DEPTH_MAX {
-            self.warn(UNCONVERTED);
+            self.is_partial = true;
             return Ok(too_deep());
         }
         self.steps += 1;

@@ -305,6 +305,7 @@ impl Typer<'_, '_> {
         let mut view = Typer::new(&tree, self.around, &[], self.depth + 1);
         let mut result = view.statement()?;
         self.has_union |= view.has_union;
+        self.is_partial |= view.is_partial;
         // These would point into the view's own text.
         for field in &mut result.fields {
             field.definition = None;

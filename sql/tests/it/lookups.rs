@@ -275,3 +275,55 @@ fn a_query_that_reads_no_autoid_reserves_none() {
     assert_eq!(s.database().visible_index(), before);
     assert_eq!(ask(s, "SELECT count(id) FROM t WHERE a = 2"), "2");
 }
+
+#[test]
+fn a_page_of_a_join_stops_early() {
+    let s = &mut filled(
+        "CREATE TABLE o (id INTEGER PRIMARY KEY, created INTEGER NOT NULL);
+         CREATE INDEX by_created ON o (created);
+         CREATE TABLE item (o INTEGER NOT NULL, line INTEGER NOT NULL, PRIMARY KEY (o, line));
+         @rows INSERT INTO o SELECT i, i * 7 FROM n;
+         @rows INSERT INTO item SELECT i, line FROM n, (SELECT 1 AS line UNION SELECT 2)",
+    );
+    for (rest, answer) in [
+        ("JOIN item i ON i.o = o.id ORDER BY o.id, i.line DESC LIMIT ?", "1 2, 1 1, 2 2"),
+        ("LEFT JOIN item i ON i.o = id ORDER BY created DESC, 2 LIMIT ?", "2000 1, 2000 2, 1999 1"),
+        ("JOIN item i ON i.o = id ORDER BY k, -line LIMIT ? OFFSET 2", "2 2, 2 1, 3 2"),
+    ] {
+        reads(s, &format!("SELECT o.id AS k, line FROM o {rest}"), &[3.into()], answer, 16);
+    }
+}
+
+#[test]
+fn a_subquery_of_a_whole_index_is_searched_and_not_copied() {
+    let s = &mut filled(
+        "CREATE TABLE log (id INTEGER PRIMARY KEY, state TEXT);
+         CREATE TABLE seen (name TEXT UNIQUE);
+         INSERT INTO log (state) VALUES ('n7'), ('new'), (NULL);
+         @rows INSERT INTO seen SELECT 'n' || i FROM n",
+    );
+    let test = "SELECT state NOT IN (SELECT name FROM seen) FROM log";
+    reads(s, test, &[], "0, 1, NULL", 8);
+    reads(s, "SELECT id FROM log WHERE state IN (SELECT name FROM seen)", &[], "1", 8);
+    reads(s, "SELECT ? IN (SELECT name FROM seen)", &["n9".into()], "1", 2);
+    ask(s, "INSERT INTO seen VALUES (NULL)");
+    reads(s, test, &[], "0, NULL, NULL", 8);
+}
+
+#[test]
+fn counts_and_extremes_read_few_records_in_any_spelling() {
+    let s = &mut filled(
+        "CREATE TABLE t (id INTEGER PRIMARY KEY, r REAL);
+         CREATE INDEX by_r ON t (r);
+         @rows INSERT INTO t SELECT i, i FROM n",
+    );
+    for (sql, answer) in [
+        ("SELECT count(*) n FROM t", "2000"),
+        ("SELECT (COUNT( * )) + 1 FROM (main.[t]) x LIMIT 1", "2001"),
+        ("WITH c(n) AS (SELECT count(1) FROM t) SELECT n FROM c", "2000"),
+        ("SELECT round(min(main.t.r)) least FROM main.t WHERE (r > 5)", "6.0"),
+        ("WITH m AS (SELECT min(x.r) AS r FROM t x) SELECT r FROM m", "1.0"),
+    ] {
+        reads(s, sql, &[], answer, 2);
+    }
+}

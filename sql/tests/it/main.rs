@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used)] // a test that fails panics
 
 mod cluster;
+mod decimals;
 mod declarations;
 mod derived;
 mod direct;

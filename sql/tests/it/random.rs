@@ -3,8 +3,8 @@
 //! A seed makes a schema, its rows and a script. `cargo xtask sql` runs new seeds for an hour, and
 //! `cargo xtask sql --seed N` replays one and prints its statements.
 //!
-//! A second test runs each statement in another spelling too. That must give the same rows, and read
-//! as many records.
+//! A second test runs each statement in another spelling too. That must give the same rows, and
+//! read as many records.
 //!
 //! The statements leave out only results that SQLite does not define, such as the order in which an
 //! UPDATE meets its rows, and values that a class refuses.
@@ -133,6 +133,9 @@ impl Pair {
             println!("{classes}{definitions}");
         }
         let mut ours = session(&format!("{}{classes}", kinds::DECLARATIONS));
+        ours.set_warning_handler(move |warning| {
+            assert!(!warning.contains("could not be analysed"), "seed {seed}: {warning}");
+        });
         let theirs = rusqlite::Connection::open_in_memory().unwrap();
         for name in ["instant", "time_of_day"] {
             theirs.create_collation(name, kinds::by_meaning).unwrap();

@@ -231,3 +231,35 @@ fn text_equals_a_number_in_a_list_that_also_has_a_time() {
     assert_eq!(ask(s, &format!("{pairs} IN ('10', at) ORDER BY n")), "10, 2024-01-02T10:00");
     assert_eq!(ask(s, &format!("{pairs} NOT IN ('10', t.at) AND 1")), "11");
 }
+
+#[test]
+fn text_that_looks_like_a_number_compares_with_a_date_as_text() {
+    let s = &mut session("");
+    ask(s, "CREATE TABLE e (day DATE, at DATETIME, bound TEXT DEFAULT '2030')");
+    ask(
+        s,
+        "INSERT INTO e (day, at) VALUES ('2019-06-01', '2019-06-01'), ('2035-01-01', '2035-01-01')",
+    );
+    let told = warnings(s);
+    for bound in ["'2030'", "bound", "strftime('%Y', '2030-05-05')", "(SELECT max(bound) FROM e)"] {
+        for source in ["e", "(SELECT * FROM e LIMIT 9)"] {
+            let sql = format!("SELECT day FROM {source} WHERE day > {bound} AND {bound} < at");
+            assert_eq!(ask(s, &sql), "2035-01-01", "{sql}");
+        }
+    }
+    assert_eq!(told.try_iter().count(), 0);
+    let columns = &s.describe("SELECT * FROM (SELECT day, at FROM e)").unwrap().columns;
+    let types = Vec::from_iter(columns.iter().map(|it| it.declared_type.as_deref()));
+    assert_eq!(types, [Some("DATE"), Some("DATETIME")]);
+}
+
+#[test]
+fn a_temporary_column_keeps_its_affinity_between_text_and_a_date() {
+    let s = &mut session("");
+    ask(s, "CREATE TABLE e (low TEXT, day DATE)");
+    ask(s, "INSERT INTO e VALUES ('9', '2030-01-01')");
+    ask(s, "CREATE TEMP TABLE x (n INTEGER)");
+    ask(s, "INSERT INTO x VALUES (5), (10)");
+    assert_eq!(ask(s, "SELECT n FROM x, e WHERE n BETWEEN low AND day"), "10");
+    assert_eq!(ask(s, "SELECT n FROM x, e WHERE n NOT BETWEEN low AND day"), "5");
+}

@@ -47,7 +47,7 @@ const BENCHES: &[&str] = &[
 /// Runs the tests: with `shipped` on the package as users have it, with `newest` under other
 /// Pythons. `share`, `examples` and `style` are the jobs into which CI divides them. `bench` runs
 /// the comparison with the alternatives in Python, and `planted` the random deployments on planted
-/// bugs. Other arguments go to pytest.
+/// bugs. `decimals` runs random statements against PostgreSQL. Other arguments go to pytest.
 pub(crate) fn run(args: &[String]) -> Result<(), String> {
     let python = chosen_python();
     if args.first().is_some_and(|first| first == "bench") {
@@ -67,6 +67,10 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
         ["share", which] => pytest(&Vec::from_iter(share(which)?.iter().map(String::as_str))),
         ["examples"] => pytest(EXAMPLES),
         ["style"] => style(&tools),
+        ["decimals", rest @ ..] => {
+            crate::tools::POSTGRESQL.install()?;
+            tools.run("python", &[&["tests/decimals.py"], rest].concat())
+        }
         args => tools.run("pytest", args),
     }
 }

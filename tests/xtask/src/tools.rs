@@ -39,6 +39,10 @@ pub(crate) const IPROUTE2: Tool = Tool { packages: &["iproute2"], probe: "ip -V 
 pub(crate) const SYSTEMD: Tool =
     Tool { packages: &["systemd"], probe: "systemd-analyze --version" };
 
+/// The judge of decimals.
+pub(crate) const POSTGRESQL: Tool =
+    Tool { packages: &["postgresql"], probe: "ls /usr/lib/postgresql/*/bin/initdb" };
+
 pub(crate) const VALGRIND: Tool = Tool { packages: &["valgrind"], probe: "valgrind --version" };
 
 /// With clang's library, which reads MPI's headers.

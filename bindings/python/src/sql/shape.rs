@@ -44,8 +44,7 @@ pub(super) struct AsText {
     pub(super) name: Option<String>,
     /// It is a bound of plain text.
     pub(super) is_ordered: bool,
-    /// Set if the session needs a decimal's number too; to true if the statement calculates with
-    /// it.
+    /// Set if the session needs a decimal's number too; true if the statement calculates with it.
     pub(super) mixed: Option<bool>,
 }
 

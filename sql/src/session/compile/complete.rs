@@ -117,8 +117,8 @@ impl Session {
 
 /// A temporary table is SQLite's own, and has no decimals.
 fn check_temporary_table(tree: &Tree<'_>, typed: &mut Typed<'_>) -> Result<(), Error> {
-    const LOST: &str = "the new table would not keep its decimals exact. Create a table that is not \
-        temporary with a DECIMAL_TEXT column, and then INSERT";
+    const LOST: &str = "the new table would not keep its decimals exact. Create a table that is \
+        not temporary with a DECIMAL_TEXT column, and then INSERT";
     let makes_table =
         tree.starts_with("CREATE") && tree.tokens.iter().take(3).any(|it| it.is("TABLE"));
     let has_decimal = typed.types.iter().flatten().any(Ty::is_decimal)

@@ -56,7 +56,7 @@ impl Parser<'_> {
         self.is_at_end().then_some(write)
     }
 
-    /// True before `RETURNING` or `ON CONFLICT`. A join may have a condition on a column `conflict`.
+    /// True before `RETURNING` or `ON CONFLICT`. A join may be on a column `conflict`.
     pub(super) fn sees_clause_of_write(&self) -> bool {
         let is_upsert = self.sees("ON") && self.sees_ahead(1, "CONFLICT");
         self.sees("RETURNING") || is_upsert && (self.sees_ahead(2, "(") || self.sees_ahead(2, "DO"))

@@ -122,10 +122,12 @@ pub(super) const KINDS: &[Kind] = &[
     kind("binary", "BLOB", BYTES, NEAR_BYTES),
     kind("binary<2>", "BLOB", BYTES, NEAR_BYTES),
     kind("blob", "BLOB", BYTES, NEAR_BYTES),
+    // A column that is converted for a UUID loses its affinity and collation. These sort behind the
+    // other numbers and before the other words under any of those.
     kind(
         "uuid",
         "TEXT",
-        &["'00000000-0000-0000-0000-000000000005'", "'abcdef01-0000-4000-8000-00000000000a'"],
+        &["'30000000-0000-0000-0000-000000000005'", "'9bcdef01-0000-4000-8000-00000000000a'"],
         &["'abcdef'", "'ffffffff-ffff-ffff-ffff-ffffffffffff'", "5"],
     ),
     // `BLOB` keeps SQLite from making a number of a year, or text of a number.

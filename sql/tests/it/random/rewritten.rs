@@ -13,7 +13,7 @@ impl Author<'_> {
         let filter = self.filter(&[("p", table)], 2);
         match dice.below(8) {
             0 => format!("SELECT count(*) + 1, count(1) AS k FROM {name} p"),
-            1 => format!("SELECT length(min({column})), 1 FROM {name} p WHERE {filter}"),
+            1 => format!("SELECT ifnull(min({column}), NULL) FROM {name} p WHERE {filter}"),
             2 => {
                 format!("SELECT (SELECT count(*) FROM {name}), (SELECT min({column}) FROM {name})")
             }
@@ -57,9 +57,11 @@ impl Author<'_> {
         };
         let values = *dice.pick(&[column.kind.values, column.kind.near]);
         let value = dice.pick(values);
+        let first = format!("SELECT id, {first} AS k FROM {name} p WHERE id < 3");
+        let first = if dice.one_in(3) { format!("SELECT * FROM ({first})") } else { first };
         format!(
-            "{ORDERED} SELECT id, k FROM (SELECT id, {first} AS k FROM {name} p WHERE id < 3 \
-             UNION {} SELECT id, {own} FROM {name} q) WHERE /*{{+}}*/(k {} {value}) ORDER BY k, id",
+            "{ORDERED} SELECT id, k FROM ({first} UNION {} SELECT id, {own} FROM {name} q) \
+             WHERE /*{{+}}*/(k {} {value}) ORDER BY k, id",
             dice.pick(&["", "ALL"]),
             dice.pick(SIGNS)
         )
