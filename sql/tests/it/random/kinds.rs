@@ -127,7 +127,7 @@ pub(super) const KINDS: &[Kind] = &[
     kind(
         "uuid",
         "TEXT",
-        &["'30000000-0000-0000-0000-000000000005'", "'9bcdef01-0000-4000-8000-00000000000a'"],
+        &["'9a000000-0000-0000-0000-000000000005'", "'9bcdef01-0000-4000-8000-00000000000a'"],
         &["'abcdef'", "'ffffffff-ffff-ffff-ffff-ffffffffffff'", "5"],
     ),
     // `BLOB` keeps SQLite from making a number of a year, or text of a number.
