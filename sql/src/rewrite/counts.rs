@@ -8,7 +8,7 @@ use crate::syntax::Select;
 
 impl Rewriter<'_, '_> {
     pub(super) fn count_by_engine(&mut self, select: &Select) {
-        if select.filter.is_some() || self.tree.write().is_some() {
+        if select.filter.is_some() {
             return;
         }
         let Some((source, calls)) = self.aggregates(select) else { return };

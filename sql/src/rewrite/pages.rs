@@ -15,7 +15,10 @@ impl Rewriter<'_, '_> {
     pub(super) fn stop_page_early(&mut self) -> Option<()> {
         let Body::Query(id) = self.tree.body else { return None };
         let query = &self.tree[id];
-        let limit = query.limit?;
+        // A subquery there would lose the tables of the query's `WITH`.
+        let is_constant = |id| self.tree.is_constant(id);
+        let limit =
+            query.limit.filter(|it| is_constant(it.rows) && it.offset.is_none_or(is_constant))?;
         let select = self.tree.only_select(id).filter(|it| it.is_simple())?;
         let given = self.given_terms(query).filter(|_| !self.has_aggregate(query, select))?;
         let mut added = Vec::new();

@@ -28,23 +28,22 @@ impl<'r> Rewriter<'r, '_> {
     fn probe(&mut self, id: ExprId, left: ExprId, is_negated: bool, query: QueryId) -> Option<()> {
         let (table, key) = self.whole_index(query)?;
         let outer = self.column(left);
-        let value = match outer {
-            Some((bound, column)) if are_alike(column, key) && self.is_column(left) => {
-                format!("{}.{}", self.qualifier(bound.source), quote_name(&column.name))
-            }
-            None if matches!(self.tree.node(left), Node::Parameter(_) | Node::Literal(_)) => {
-                self.edits.text_of(self.tree[left].span)
-            }
-            _ => return None,
+        let is_fit = match outer {
+            Some((_, column)) => are_alike(column, key),
+            // Only an integer is found by its index whatever the affinity of the value is.
+            None => self.tree.is_constant(left) || is_integer(key) && self.is_repeatable(left),
         };
+        is_fit.then_some(())?;
         // A conversion would be lost, or would hide the index.
         (!self.edits.touches(self.tree[id].span)).then_some(())?;
         let rows = (self.rows)(table);
         let may_lead = outer.is_some_and(|(bound, _)| !is_negated && self.may_lead(bound, rows));
         (rows >= ROWS_MIN && !may_lead).then_some(())?;
-        let any =
-            format!("EXISTS (SELECT 1 FROM main.{} AS quorate_probed", quote_name(&table.name));
-        let name = format!("quorate_probed.{}", quote_name(&key.name));
+        let value = format!("({})", self.edits.text_of(self.tree[left].span));
+        // The table's own names would hide those in the value.
+        let name = "quorate_member";
+        let [column, table] = [&key.name, &table.name].map(|name| quote_name(name));
+        let any = format!("EXISTS (SELECT 1 FROM (SELECT {column} AS {name} FROM main.{table})");
         let (found, missing) = if is_negated { (0, 1) } else { (1, 0) };
         let has_null = match key.may_read_null() {
             true => format!("WHEN {any} WHERE {name} IS NULL) THEN NULL"),
@@ -71,10 +70,15 @@ impl<'r> Rewriter<'r, '_> {
             .then_some((table, key))
     }
 
-    /// False for an alias, whose table a subquery may hide.
-    fn is_column(&self, id: ExprId) -> bool {
-        let Node::Column { name, .. } = *self.tree.node(id) else { return false };
-        self.column(id).is_some_and(|it| self.tree.is_named(name, &it.1.name))
+    /// True for arithmetic on columns and constants, which has the same value each time.
+    fn is_repeatable(&self, id: ExprId) -> bool {
+        self.tree.within(id).iter().all(|it| match it.node {
+            Node::Binary { operator, .. } => operator.is_arithmetic(),
+            Node::Column { .. } | Node::Literal(_) | Node::Parameter(_) | Node::Unary { .. } => {
+                true
+            }
+            _ => false,
+        })
     }
 
     /// True if the outer table is better searched for each of so many members.
@@ -110,10 +114,12 @@ fn begins_index(table: &Table, column: usize) -> bool {
     indexes.any(|index| index.parts[0].0 == column)
 }
 
+fn is_integer(column: &TableColumn) -> bool {
+    integer_range(&column.ty).is_some() && column.collation() == "BINARY"
+}
+
 /// True if the two compare without a conversion, and under one collation.
 fn are_alike(a: &TableColumn, b: &TableColumn) -> bool {
-    let is_integer =
-        |it: &TableColumn| integer_range(&it.ty).is_some() && it.collation() == "BINARY";
     a.text_type == b.text_type
         && (a.ty == b.ty || a.is_text() && b.is_text() || is_integer(a) && is_integer(b))
 }

@@ -29,7 +29,7 @@ pub(crate) use control::{Control, Setting};
 pub(crate) use edits::Edits;
 pub(crate) use hazards::may_need_guards;
 pub(crate) use nodes::*;
-pub(crate) use tokens::{Kind, Token, Tokens, quote_text};
+pub(crate) use tokens::{Kind, PARAMETERS_MAX, Token, Tokens, quote_text};
 pub use tokens::{is_complete, quote_name, split};
 
 pub(crate) const ROWID: [&str; 3] = ["rowid", "oid", "_rowid_"];
@@ -214,6 +214,40 @@ impl<'s> Tree<'s> {
         call.window.is_some()
             || matches!(&*name, "min" | "max") && call.arguments.len() == 1
             || AGGREGATES.split(' ').any(|known| known == name)
+    }
+
+    /// True if two expressions differ only in their spelling. A subquery must have the same tokens.
+    pub(crate) fn are_same(&self, a: ExprId, b: ExprId) -> bool {
+        let own_words = |id: ExprId| {
+            let inner: Vec<Span> =
+                self.node(id).operands().iter().map(|it| self[*it].span).collect();
+            let own = (self[id].span.from..self[id].span.to)
+                .filter(|at| !inner.iter().any(|it| it.contains(Span::of(*at))));
+            let is_query =
+                matches!(self.node(id), Node::Query(_) | Node::Exists(_) | Node::In { .. });
+            let words =
+                own.map(|at| &self.tokens[at]).filter(|it| is_query || !it.is_any(&["(", ")"]));
+            let word = |it: &Token<'_>| {
+                if it.kind == Kind::Text {
+                    it.text.to_owned()
+                } else {
+                    it.text.to_ascii_lowercase()
+                }
+            };
+            (inner.len(), words.map(word).collect::<Vec<_>>())
+        };
+        self.descendants(a).zip(self.descendants(b)).all(|(a, b)| {
+            match (self.node(a), self.node(b)) {
+                (Node::Column { table: t, name: m }, Node::Column { table: u, name: n }) => {
+                    self.is_named(*m, &self.name(*n))
+                        && t.zip(*u).is_none_or(|(t, u)| self.is_named(t, &self.name(u)))
+                }
+                (Node::Parameter(m), Node::Parameter(n)) => {
+                    self.tokens[*m].parameter == self.tokens[*n].parameter
+                }
+                _ => own_words(a) == own_words(b),
+            }
+        })
     }
 
     /// The name of the collation, if the expression is a `COLLATE`.

@@ -8,6 +8,9 @@ use std::collections::HashMap;
 use super::wrong;
 use crate::Error;
 
+/// SQLite's limit.
+pub(crate) const PARAMETERS_MAX: usize = 32_766;
+
 /// The statements of a script, each with its offset in bytes, without their semicolons and without
 /// the comments between them. The last one needs no semicolon.
 ///
@@ -60,7 +63,6 @@ pub(super) fn of_statement(sql: &str) -> Result<Vec<Token<'_>>, Error> {
 
 /// Numbers the parameters by SQLite's rules, and returns the greatest number.
 pub(super) fn number_parameters(tokens: &mut [Token<'_>]) -> Result<usize, Error> {
-    const PARAMETERS_MAX: usize = 32_766;
     let mut greatest = 0;
     let mut known = HashMap::new();
     for token in tokens.iter_mut().filter(|token| token.kind == Kind::Parameter) {

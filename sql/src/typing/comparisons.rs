@@ -76,7 +76,9 @@ impl Typer<'_, '_> {
         // An unreadable value equals nothing, so `=` selects no row unless it is negated.
         let was_risky = self.is_risky;
         self.is_risky &= self.may_negate || operator != Operator::Equal;
+        self.is_bound = operator.is_order();
         self.compare_each(left, &[right]);
+        self.is_bound = false;
         self.is_risky = was_risky;
         let sides = [left, right];
         let has_float = sides.iter().any(|it| it.ty.unmixed().field_type() == Some(&Type::Float));

@@ -3,17 +3,20 @@
 
 use std::collections::BTreeMap;
 
-use super::expressions::{Expression, Form};
+use super::expressions::Form;
 use super::scopes::{Field, Relation};
 use super::types::mixture;
 use super::{Ty, Typer};
 use crate::Error;
 use crate::decimal::COLLATION;
-use crate::syntax::{Common, Compound, ExprId, Node, QueryId, SelectId, Span, quote_name};
+use crate::syntax::{Common, Compound, Node, QueryId, SelectId, Span, quote_name};
 
 const TIMES_BEFORE_TEXT: &str = "this UNION treats different texts for the same time as equal, \
     because its first SELECT has a date or time in that column. To keep them distinct, put the \
     SELECT with the text first";
+
+/// A recursive query is read again for each step by which a decimal moves on to another column.
+const TRIES_MAX: usize = 16;
 
 /// The texts before and behind some columns, by their positions.
 type Around = BTreeMap<usize, (String, String)>;
@@ -31,7 +34,9 @@ impl Typer<'_, '_> {
         let own = own.filter(|own| self.reads_itself(own));
         self.recursive.extend(own.map(|_| id));
         self.has_union = true;
+        let mut tries = 0;
         loop {
+            tries += 1;
             let mut arms = vec![self.select(&self.tree[parts[0]], &[])?];
             let known = self.recursive_decimals.get(&id.0).cloned().unwrap_or_default();
             if let Some(own) = own {
@@ -54,13 +59,16 @@ impl Typer<'_, '_> {
             self.named.truncate(named);
             let decimals = decimal_columns(&arms);
             let is_new = |at: &usize| !known.contains(at) && !arms[0].fields[*at].ty.is_decimal();
-            if own.is_none() || !decimals.iter().any(is_new) {
-                self.share_types(&mut arms, parts, &decimals);
+            let is_settled = own.is_none() || !decimals.iter().any(is_new);
+            if is_settled || tries == TRIES_MAX {
+                self.is_partial |= !is_settled;
+                self.share_types(&mut arms, parts, &decimals, own.is_some());
                 self.order_by_positions(id, &arms);
                 return Ok(arms);
             }
             // The later parts have taken a decimal of their own rows for a plain number.
             self.recursive_decimals.entry(id.0).or_default().extend(decimals);
+            self.has_mixed_decimals = true;
             self.edits.truncate(edits);
             self.definitions.truncate(definitions);
         }
@@ -74,21 +82,35 @@ impl Typer<'_, '_> {
     }
 
     /// Makes decimals of the numbers in these columns, and gives a leading NULL a collation.
-    fn share_types(&mut self, arms: &mut [Relation], parts: &[SelectId], decimals: &[usize]) {
+    fn share_types(
+        &mut self,
+        arms: &mut [Relation],
+        parts: &[SelectId],
+        decimals: &[usize],
+        is_recursive: bool,
+    ) {
         let mut around = self.collate_nulls(arms);
         for (at, (arm, part)) in arms.iter_mut().zip(parts).enumerate() {
             for column in decimals {
                 let field = &mut arm.fields[*column];
-                if !field.values.is_empty() {
+                // The conditions that read a result by its alias must still get its number.
+                let is_read =
+                    field.values.iter().any(|it| self.bindings.notes[it.id.0].is_read_by_alias);
+                if !field.values.is_empty() && !is_read {
                     self.share_decimal(field, at == 0);
                 } else if needs_decimal(&field.ty, at == 0) {
+                    self.has_mixed_decimals |= field.values.is_empty();
+                    field.values.iter_mut().for_each(|it| it.form = Form::Other);
                     self.read_exactly(field.definition.take());
                     field.ty = if matches!(field.ty, Ty::Null) { Ty::Null } else { Ty::Decimal };
                     around.insert(*column, self.enclosure());
                 }
             }
-            if !around.is_empty() {
-                self.wrap_columns(*part, arm, std::mem::take(&mut around));
+            match std::mem::take(&mut around) {
+                around if around.is_empty() => {}
+                // SQLite takes no recursive reference in a subquery.
+                _ if is_recursive && at > 0 => self.is_partial = true,
+                around => self.wrap_columns(*part, arm, around),
             }
         }
     }
@@ -115,7 +137,7 @@ impl Typer<'_, '_> {
         around
     }
 
-    /// A column of `*` has no expression to edit, so its `SELECT` becomes a subquery.
+    /// Makes a subquery of a `SELECT` whose own results cannot be edited, as those of `*`.
     fn wrap_columns(&mut self, part: SelectId, arm: &Relation, mut around: Around) {
         let column = |(at, field): (usize, &Field)| {
             let (before, after) = around.remove(&at).unwrap_or_default();
@@ -157,26 +179,21 @@ impl Typer<'_, '_> {
     fn order_by_positions(&mut self, id: QueryId, arms: &[Relation]) {
         let tree = self.tree;
         let is_edited = self.edits.touches(tree[id].span);
-        let words = |id: ExprId| {
-            let tokens = tree.tokens[tree[id].span.from..tree[id].span.to].iter();
-            tokens.filter(|it| !it.is_any(&["(", ")"])).map(|it| it.text.to_ascii_lowercase())
-        };
         for term in tree[id].order.iter().filter(|_| is_edited) {
             let inner = tree.uncollated(term.value);
-            let is_same = |value: &Expression| match (tree.node(inner), tree.node(value.id)) {
-                (Node::Column { name, .. }, Node::Column { table: None, name: other }) => {
-                    tree.is_named(*name, &tree.name(*other))
+            let is_same = |field: &Field| match (field.values.first(), tree.node(inner)) {
+                (Some(value), _) => tree.are_same(inner, tree.uncollated(value.id)),
+                (None, Node::Column { table: Some(table), name }) => {
+                    tree.is_named(*name, &field.name) && tree.is_named(*table, &field.qualifier)
                 }
-                _ => words(inner).eq(words(value.id)),
+                _ => false,
             };
             let is_alias = |field: &Field| {
                 let Node::Column { table: None, name } = *tree.node(inner) else { return false };
                 field.is_alias && tree.is_named(name, &field.name)
             };
             let position = arms.iter().take_while(|arm| !arm.is_partial).find_map(|arm| {
-                let spelled =
-                    || arm.fields.iter().position(|it| it.values.first().is_some_and(is_same));
-                arm.fields.iter().position(is_alias).or_else(spelled)
+                arm.fields.iter().position(is_alias).or_else(|| arm.fields.iter().position(is_same))
             });
             if let Some(position) = position.filter(|_| self.position_in(inner).is_none()) {
                 self.edits.replace(tree[inner].span, (position + 1).to_string());

@@ -24,20 +24,22 @@ pub(crate) struct Doubt {
     pub(super) is_list: bool,
     /// A value that the column cannot read may make the statement change all rows.
     pub(super) is_risky: bool,
+    /// The value limits a range, as a year can.
+    pub(super) is_bound: bool,
 }
 
 impl Doubt {
     /// Returns a warning for an unreadable value. Refuses a risky date that is not in ISO form.
     pub(crate) fn judge(&self, value: &SqlValue<'_>) -> Result<Option<String>, Error> {
         let items: Vec<serde_json::Value> = match value {
-            _ if !self.is_list => return self.column.judge(value, self.is_risky),
+            _ if !self.is_list => return self.column.judge(value, self),
             SqlValue::Text(text) => serde_json::from_str(text).unwrap_or_default(),
             _ => Vec::new(),
         };
         let mut values = items.iter().filter_map(|item| {
             item.as_str().map(SqlValue::from).or(item.as_i64().map(SqlValue::Integer))
         });
-        values.try_fold(None, |warning, it| Ok(warning.or(self.column.judge(&it, self.is_risky)?)))
+        values.try_fold(None, |warning, it| Ok(warning.or(self.column.judge(&it, self)?)))
     }
 }
 
@@ -78,7 +80,8 @@ impl Typer<'_, '_> {
             _ => None,
         };
         let is_list = matches!(value.ty, Ty::Given(Origin::List(_)));
-        let doubt = Doubt { column: ty.clone(), is_list, is_risky: self.is_risky };
+        let doubt =
+            Doubt { column: ty.clone(), is_list, is_risky: self.is_risky, is_bound: self.is_bound };
         match literal.map_or(Ok(None), |it| doubt.judge(&it)) {
             Ok(warning) => warning.iter().for_each(|warning| self.warn(warning)),
             Err(refusal) => self.refusal = Some(refusal),
@@ -120,13 +123,15 @@ impl Ty {
         })
     }
 
-    fn judge(&self, value: &SqlValue<'_>, is_risky: bool) -> Result<Option<String>, Error> {
+    fn judge(&self, value: &SqlValue<'_>, doubt: &Doubt) -> Result<Option<String>, Error> {
         let Ty::Column(table, at) = self else { return Ok(None) };
         let column = &table.columns[*at];
         let is_date = matches!(column.ty, Type::Date | Type::DateTime);
         let is_sound = match value {
             SqlValue::Text(text) if is_date => {
-                instant_ns(text).is_some() || is_like(text, "0000-00") || is_like(text, "0000")
+                instant_ns(text).is_some()
+                    || is_like(text, "0000-00")
+                    || doubt.is_bound && is_like(text, "0000")
             }
             // Without a prefix index it takes no address.
             SqlValue::Text(text)
@@ -144,7 +149,8 @@ impl Ty {
         }
         let (given, wanted) = (describe(value), column.form(&table.dictionary));
         let name = &column.name;
-        if is_risky && is_date && matches!(value, SqlValue::Text(text) if is_local_date(text)) {
+        if doubt.is_risky && is_date && matches!(value, SqlValue::Text(text) if is_local_date(text))
+        {
             let text = format!("{given} is ambiguous for {name}. Use {wanted}");
             return Err(Error::new(ErrorKind::Value, text));
         }

@@ -231,7 +231,9 @@ impl Typer<'_, '_> {
             Node::Collate { .. } => return Ok((left.ty.clone(), left.passed_on())),
             Node::Between { is_negated, low, high, .. } => {
                 let bounds = [self.expression(low)?, self.expression(high)?];
+                self.is_bound = true;
                 self.between(&left, &bounds, is_negated);
+                self.is_bound = false;
             }
             Node::In { is_negated, ref members, right, .. } => {
                 self.membership(id, &left, is_negated, (members, right))?;
@@ -239,6 +241,8 @@ impl Typer<'_, '_> {
             Node::Like { word, pattern, escape, .. } => {
                 let pattern = self.expression(pattern)?;
                 self.expressions(escape.as_slice())?;
+                self.use_as_text(left.id);
+                self.use_as_text(pattern.id);
                 match self.tree.tokens[word].is("MATCH") {
                     true => self.matched(&left, &pattern),
                     false => self
@@ -266,6 +270,10 @@ impl Typer<'_, '_> {
     fn binary(&mut self, left: &Expression, operator: Operator, right: &Expression) -> Ty {
         if operator.is_equality() || operator.is_order() {
             self.compare_by(left, operator, right);
+        }
+        if operator == Operator::Concatenate {
+            self.use_as_text(left.id);
+            self.use_as_text(right.id);
         }
         match operator {
             Operator::JsonValue => Ty::Unknown,
@@ -305,6 +313,9 @@ impl Typer<'_, '_> {
             ("BLOB", Ty::Blob),
         ];
         let ty = kinds.into_iter().find(|it| name.contains(it.0)).map_or(Ty::Real, |it| it.1);
+        if matches!(ty, Ty::Text) {
+            self.use_as_text(operand);
+        }
         Ok((ty, value.passed_on()))
     }
 }

@@ -13,6 +13,8 @@ const REAL_FUNCTIONS: &str = "avg total round julianday percent_rank cume_dist s
     ln log log2 log10 mod pi sin cos tan asin acos atan atan2 degrees radians";
 const TEXT_FUNCTIONS: &str = "lower upper trim ltrim rtrim replace printf format concat concat_ws \
     group_concat string_agg hex quote char typeof date time datetime strftime inet_ntoa inet6_ntoa";
+const TEXT_READERS: &str = "lower upper trim ltrim rtrim replace printf format concat concat_ws \
+    group_concat string_agg length instr substr substring";
 const JSON_FUNCTIONS: &str = "json json_array json_object json_group_array json_group_object \
     json_set json_insert json_replace json_remove json_patch";
 
@@ -90,6 +92,9 @@ impl Typer<'_, '_> {
         self.note(id).is_open = has_exact_form
             && (decimal::makes_fraction(&name) || arguments.iter().any(|it| self.is_open(it.id)))
             && arguments.iter().all(|it| self.can_be_exact(it.id, &it.ty));
+        if is_among(TEXT_READERS) {
+            arguments.iter().for_each(|it| self.use_as_text(it.id));
+        }
         let ty = match (&*name, &arguments[..]) {
             ("sum" | "abs" | "floor" | "ceil" | "ceiling" | "trunc", [only]) => number(&only.ty),
             ("substr" | "substring", [first, ..]) if matches!(first.ty.plain(), Ty::Blob) => {

@@ -131,6 +131,8 @@ pub(crate) struct Typed<'t> {
     pub(crate) types: Option<Vec<Ty>>,
     /// A column of the result may come from several queries.
     pub(crate) has_union: bool,
+    /// A column has decimals among plain numbers, in a way that release 0.3 took for no decimal.
+    pub(crate) has_mixed_decimals: bool,
     pub(crate) parameters: Parameters,
     pub(crate) warnings: Vec<String>,
     /// The statement would give a wrong result.
@@ -167,10 +169,13 @@ struct Typer<'t, 'a> {
     steps: usize,
     /// A part of the statement was skipped.
     is_partial: bool,
+    has_mixed_decimals: bool,
     has_union: bool,
     has_decimals: bool,
     /// Whether the comparison that is being read is [risky](Doubt::is_risky).
     is_risky: bool,
+    /// Likewise, whether it limits a range.
+    is_bound: bool,
     may_negate: bool,
     warnings: Vec<String>,
     refusal: Option<Error>,
@@ -191,10 +196,21 @@ pub(crate) fn type_statement<'t>(
     typer.settle_definitions();
     let parameters = typer.finish_parameters();
     let has_decimals = typer.has_decimals || typer.is_partial && typer.may_name_decimal();
-    let Typer { edits, bindings, is_partial, has_union, warnings, refusal, .. } = typer;
+    let Typer {
+        edits, bindings, is_partial, has_mixed_decimals, has_union, warnings, refusal, ..
+    } = typer;
     let types = result.types();
-    let mut typed =
-        Typed { edits, bindings, types, has_union, parameters, warnings, refusal, has_decimals };
+    let mut typed = Typed {
+        edits,
+        bindings,
+        types,
+        has_union,
+        has_mixed_decimals,
+        parameters,
+        warnings,
+        refusal,
+        has_decimals,
+    };
     if is_partial {
         typed.warnings.push(typed.if_unedited().to_owned());
     }
@@ -243,6 +259,8 @@ impl<'t, 'a> Typer<'t, 'a> {
             steps: 0,
             is_partial: tree.is_partial,
             has_union: false,
+            has_mixed_decimals: false,
+            is_bound: false,
             has_decimals: false,
             is_risky,
             may_negate: is_risky && doubts::may_negate(&tree.tokens),

@@ -7,8 +7,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::expressions::{Expression, Form};
+use super::functions::Choice;
 use super::{Doubt, Ty, Typer};
-use crate::syntax::{Kind, Node};
+use crate::syntax::{ExprId, Kind, Node, PARAMETERS_MAX};
+
+const TOO_MANY: &str = "this statement has so many decimal parameters that some are passed only as \
+    their digits, which are text. Pass fewer at a time";
 
 /// What a parameter is compared with. A driver knows which of its values cannot be meant there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,6 +60,8 @@ pub(super) struct Uses {
     pub(super) doubted: Vec<(usize, Doubt)>,
     pub(super) texts: BTreeSet<usize>,
     as_text: BTreeMap<usize, bool>,
+    /// They become part of a text, so they keep the digits that another use asks for.
+    in_text: BTreeSet<usize>,
     /// They stand for a key or an equal value in a column of text.
     spelled: BTreeSet<usize>,
     /// The position of each slot, by its parameter's.
@@ -76,6 +82,25 @@ impl Typer<'_, '_> {
     pub(super) fn want_text(&mut self, value: &Expression, is_ordered: bool) {
         if let Some(token) = self.bare_parameter(value) {
             self.want_digits(token, is_ordered);
+        }
+        self.use_as_text(value.id);
+    }
+
+    /// Notes the parameters that may be the value of an expression which is read as text.
+    pub(super) fn use_as_text(&mut self, id: ExprId) {
+        let mut pending = vec![id];
+        while let Some(next) = pending.pop() {
+            match self.tree.node(next) {
+                Node::Parameter(token) => drop(self.uses.in_text.insert(*token)),
+                Node::Collate { operand, .. } => pending.push(*operand),
+                Node::Case(case) => pending.extend(&case.results),
+                Node::Call(call) => {
+                    let choice =
+                        Choice::of(&self.function_name(call), call).filter(|it| !it.compares);
+                    pending.extend(choice.into_iter().flat_map(|it| it.values));
+                }
+                _ => {}
+            }
         }
     }
 
@@ -109,8 +134,10 @@ impl Typer<'_, '_> {
                 .iter()
                 .zip(values)
                 .for_each(|(column, value)| self.choose_spelling(column, value));
-        } else if let Some(old) = self.old_spelling(&column.ty, value) {
-            let column = self.edits.text_of(column.span);
+        } else if column.is_column()
+            && let Some(old) = self.old_spelling(&column.ty, value)
+        {
+            let column = self.tree.text(column.span);
             self.edits.wrap(value.span, format!("iif({column} = {old}, {old},"), ")");
         }
     }
@@ -119,8 +146,12 @@ impl Typer<'_, '_> {
     fn slot(&mut self, token: usize, slot: Slot) -> Option<usize> {
         let parameter = self.tree.tokens[token].parameter;
         self.decimals.binary_search(&parameter).ok()?;
-        self.edits.number_parameters();
         let next = self.tree.parameters + self.uses.slots.len();
+        if next >= PARAMETERS_MAX && !self.uses.slots.contains_key(&(parameter, slot)) {
+            self.warn(TOO_MANY);
+            return None;
+        }
+        self.edits.number_parameters();
         Some(*self.uses.slots.entry((parameter, slot)).or_insert(next))
     }
 
@@ -138,7 +169,9 @@ impl Typer<'_, '_> {
             if !self.uses.texts.contains(&token) {
                 texts.remove(&position(token));
             }
-            if as_text.contains_key(&position(token)) && !self.uses.as_text.contains_key(&token) {
+            let is_text =
+                self.uses.as_text.contains_key(&token) || self.uses.in_text.contains(&token);
+            if as_text.contains_key(&position(token)) && !is_text {
                 mixed.insert(position(token), true);
                 if let Some(slot) = self.slot(token, Slot::Number) {
                     self.edits.renumber(token, slot);

@@ -32,7 +32,7 @@ impl Typer<'_, '_> {
                 Some(select) => vec![it.select(select, &query.order)?],
                 None => it.arms(id, own)?,
             };
-            for (target, field) in targets.iter().zip(&arms[0].fields) {
+            for (target, field) in arms.iter().flat_map(|arm| targets.iter().zip(&arm.fields)) {
                 field.values.iter().for_each(|value| it.assign_text(target, value));
             }
             let result = it.combine(id, arms);
@@ -157,7 +157,7 @@ impl Typer<'_, '_> {
         }
         for field in &mut result.fields {
             if field.values.iter().any(|it| it.ty.is_decimal()) {
-                self.has_union = true;
+                self.has_mixed_decimals |= field.values.iter().any(|it| !it.ty.is_decimal());
                 self.share_decimal(field, true);
             }
             field.ty = field.values.iter().fold(Ty::Null, |ty, it| ty.or(it.ty.clone()));

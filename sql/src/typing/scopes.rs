@@ -25,6 +25,8 @@ pub(super) struct Field {
     pub(super) bound: Option<Bound>,
     /// Likewise, `ORDER BY` prefers it to a column of the same name.
     pub(super) is_alias: bool,
+    /// Likewise, the name of its table if it comes from `*`.
+    pub(super) qualifier: String,
 }
 
 /// The columns of a table or of a query's result.
@@ -72,6 +74,7 @@ impl Field {
             values: Vec::new(),
             bound: None,
             is_alias: false,
+            qualifier: String::new(),
         }
     }
 }
@@ -183,6 +186,7 @@ impl Scope {
             if only.is_none_or(|only| alias.eq_ignore_ascii_case(only)) {
                 for mut field in table.all().filter(|it| only.is_some() || !is_merged(&it.name)) {
                     field.bound.take_if(|_| self.is_shared(&field.name));
+                    field.qualifier.clone_from(alias);
                     result.fields.push(field);
                 }
                 result.is_partial |= table.is_partial;

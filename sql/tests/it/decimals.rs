@@ -3,7 +3,7 @@
 
 use quorate_sql::{FileSession, Params, Session, SqlValue};
 
-use crate::support::{ask, lines, session, warnings};
+use crate::support::{ask, failure, lines, session, warnings};
 
 /// Runs a statement whose only parameter is a decimal, as a driver passes it.
 fn with_decimal(s: &mut Session, sql: &str, digits: &str) -> String {
@@ -25,6 +25,10 @@ fn each_use_of_a_parameter_gets_its_own_form() {
     assert_eq!(with_decimal(s, insert, "-5.00"), "-5.00 -5.00 -2.5 0");
     assert_eq!(with_decimal(s, insert, "-1.10"), "-6.10 -5.00 -1.6500000000000001 0");
     assert_eq!(with_decimal(s, insert, "1.10"), "");
+    let texts = "UPDATE t SET total = :x, note = coalesce(:x, note) RETURNING note, 'paid ' || :x";
+    assert_eq!(with_decimal(s, texts, "9.50"), "9.50 paid 9.50");
+    let union = "INSERT INTO t (note) SELECT :x UNION SELECT :x RETURNING note";
+    assert_eq!(with_decimal(s, union, "9.50"), "9.50");
 }
 
 #[test]
@@ -125,4 +129,45 @@ fn a_statement_that_is_too_deep_for_the_parser_runs_with_a_warning() {
         "0.5"
     );
     assert!(told.try_recv().unwrap().contains("could not be analysed"));
+}
+
+#[test]
+fn the_edits_of_a_compound_keep_its_order_and_its_aliases() {
+    let s = &mut session("");
+    ask(s, "CREATE TABLE l (id INTEGER, total DECIMAL_TEXT, n INTEGER)");
+    ask(s, "INSERT INTO l VALUES (1, 9.50, 3), (2, 100.00, 7)");
+    ask(s, "CREATE TABLE c AS SELECT 0 AS id, 20 AS n");
+    let told = warnings(s);
+    for (sql, rows) in [
+        (
+            "SELECT (n + id) * -1, n + id * -1, total FROM l UNION SELECT 0, 0, 0 \
+             ORDER BY n + id * -1",
+            "0 0 0, -4 2 9.50, -9 5 100.00",
+        ),
+        ("SELECT c.* FROM c UNION SELECT id, total FROM l ORDER BY c.n", "1 9.50, 0 20, 2 100.00"),
+        (
+            "SELECT total FROM l UNION SELECT n k FROM l WHERE coalesce(k, 0) < 5 ORDER BY 1",
+            "3, 9.50, 100.00",
+        ),
+    ] {
+        assert_eq!(ask(s, sql), rows, "{sql}");
+    }
+    assert_eq!(told.try_iter().count(), 0);
+    let copy = "CREATE TEMP TABLE copy AS SELECT total FROM l UNION ALL SELECT total FROM l";
+    assert!(failure(s, copy).to_string().contains("exact"));
+}
+
+#[test]
+fn more_decimals_than_have_slots_leave_the_other_edits() {
+    let s = &mut session("");
+    ask(s, "CREATE TABLE t (total DECIMAL_TEXT, note TEXT)");
+    ask(s, "INSERT INTO t VALUES (12345678901234567890.12, '9.50')");
+    let told = warnings(s);
+    let values = vec![SqlValue::from("9.50"); 32_700];
+    let numbers = Vec::from_iter((0..values.len()).map(|at| (at, SqlValue::Real(9.5))));
+    let sql =
+        format!("SELECT total + 1 FROM t WHERE note IN (?{})", ", ?".repeat(values.len() - 1));
+    let rows = s.query(&sql, Params::WithNumbers(&Params::Positional(&values), &numbers));
+    assert_eq!(lines(&rows.unwrap().into_vec().unwrap(), " "), ["12345678901234567891.12"]);
+    assert!(told.try_recv().unwrap().contains("Pass fewer"));
 }

@@ -292,6 +292,11 @@ fn a_page_of_a_join_stops_early() {
     ] {
         reads(s, &format!("SELECT o.id AS k, line FROM o {rest}"), &[3.into()], answer, 16);
     }
+    let limit = "LIMIT (SELECT count(*) FROM item)";
+    assert_eq!(
+        ask(s, &format!("WITH item AS (SELECT 1) SELECT id FROM o ORDER BY id, -id {limit}")),
+        "1"
+    );
 }
 
 #[test]
@@ -306,6 +311,10 @@ fn a_subquery_of_a_whole_index_is_searched_and_not_copied() {
     reads(s, test, &[], "0, 1, NULL", 8);
     reads(s, "SELECT id FROM log WHERE state IN (SELECT name FROM seen)", &[], "1", 8);
     reads(s, "SELECT ? IN (SELECT name FROM seen)", &["n9".into()], "1", 2);
+    let upsert = "INSERT INTO log VALUES (1, 'new') ON CONFLICT DO UPDATE SET state = NULL \
+                  WHERE excluded.state IN (SELECT name FROM seen) RETURNING id";
+    reads(s, upsert, &[], "", 4);
+    reads(s, "SELECT name IN (SELECT name FROM seen) FROM (SELECT 'x' name)", &[], "0", 2000);
     ask(s, "INSERT INTO seen VALUES (NULL)");
     reads(s, test, &[], "0, NULL, NULL", 8);
 }
@@ -322,8 +331,10 @@ fn counts_and_extremes_read_few_records_in_any_spelling() {
         ("SELECT (COUNT( * )) + 1 FROM (main.[t]) x LIMIT 1", "2001"),
         ("WITH c(n) AS (SELECT count(1) FROM t) SELECT n FROM c", "2000"),
         ("SELECT round(min(main.t.r)) least FROM main.t WHERE (r > 5)", "6.0"),
+        ("SELECT id + 1 IN (SELECT id FROM t) FROM t WHERE id = 2000", "0"),
+        ("UPDATE t SET r = (SELECT count(*) FROM t) WHERE id = 2000 RETURNING r", "2000.0"),
         ("WITH m AS (SELECT min(x.r) AS r FROM t x) SELECT r FROM m", "1.0"),
     ] {
-        reads(s, sql, &[], answer, 2);
+        reads(s, sql, &[], answer, 3);
     }
 }

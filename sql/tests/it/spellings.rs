@@ -145,6 +145,7 @@ fn a_write_refuses_an_ambiguous_date_and_another_unreadable_value_is_reported() 
     for rest in [
         "WHERE at > 1900000000",
         "WHERE at > '20250101'",
+        "WHERE at <> '2025'",
         "WHERE d > CAST('2030-01-01' AS DATE)",
         "WHERE d > CURRENT_DATE - 30",
         "WHERE at = '2024-01-02 10:00 PM'",

@@ -124,8 +124,8 @@ fn check_temporary_table(tree: &Tree<'_>, typed: &mut Typed<'_>) -> Result<(), E
     let has_decimal = typed.types.iter().flatten().any(Ty::is_decimal)
         || tree.has_word(text_type_name(TextType::Decimal));
     match makes_table && has_decimal {
-        // Release 0.3 ran some of these, in which it saw no decimal.
-        true if typed.has_union => typed.warnings.push(LOST.to_owned()),
+        // A released program may do this.
+        true if typed.has_mixed_decimals => typed.warnings.push(LOST.to_owned()),
         true => return Err(Error::refused(LOST)),
         false => {}
     }

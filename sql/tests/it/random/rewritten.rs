@@ -74,6 +74,12 @@ impl Author<'_> {
         let inner = dice.pick(&table.columns);
         let alike = table.columns.iter().filter(|it| it.kind.field == inner.kind.field);
         let outer = dice.pick(&Vec::from_iter(alike)).quoted();
+        let is_integer = inner.kind.field.starts_with("int");
+        let outer = match dice.below(6) {
+            0 => (*dice.pick(inner.kind.values)).to_owned(),
+            1 if is_integer => format!("{outer} {}", dice.pick(&["+ 1", "/ 2.0", "+ NULL"])),
+            _ => outer,
+        };
         let not = dice.pick(&["", "NOT"]);
         let test = format!("{outer} {not} IN (SELECT {} FROM {name})", inner.quoted());
         match dice.one_in(2) {

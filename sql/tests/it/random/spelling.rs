@@ -48,7 +48,9 @@ fn is_name_of_with(words: &[&str], at: usize) -> bool {
 }
 
 fn other_word(word: &str, dice: &Dice) -> String {
-    let is_plain = word.bytes().all(|byte| byte.is_ascii_alphanumeric());
+    // SQLite's own planner takes `9e999` and `9E999` for different values.
+    let is_plain = word.starts_with(char::is_alphabetic)
+        && word.bytes().all(|byte| byte.is_ascii_alphanumeric());
     let word = match dice.below(3) {
         0 if is_plain => word.to_uppercase(),
         1 if is_plain => word.to_lowercase(),
