@@ -12,6 +12,7 @@ from __future__ import annotations
 import argparse
 import itertools
 import os
+import re
 import subprocess
 import sys
 import tempfile
@@ -103,7 +104,7 @@ def run_ours(connection: dbapi.Connection, statement: Statement) -> Rows | str:
     try:
         with warnings.catch_warnings(record=True) as warned:
             warnings.simplefilter("always")
-            if "20300101" in f"{statement.ours} {statement.values}":
+            if re.search(r"20300101|\(d (=|<>)", f"{statement.ours} {statement.values}"):
                 warnings.filterwarnings("ignore", "d is compared with a value that it can never")
             cursor = connection.execute(statement.ours, statement.values)
             rows = (connection.execute(WRITTEN) if statement.is_write else cursor).fetchall()
