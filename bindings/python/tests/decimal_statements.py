@@ -198,7 +198,10 @@ class Author:
         other = self.pick(lambda: self.whole(depth - 1), lambda: self.number(depth - 1))
         if self.dice.random() < 0.1:
             return form("(SELECT {})", lambda it: it, finished(self.number(0)))
-        return self.calculation(self.number(depth - 1), other)
+        calculation = self.calculation(self.number(depth - 1), other)
+        # A choice may give its integer, which SQLite would go on to divide as one.
+        is_choice = calculation.ours.startswith(("coalesce", "max", "nullif", "CASE"))
+        return form("({} * 1.0)", lambda it: it, calculation) if is_choice else calculation
 
     def decimal(self, depth: int) -> Form:
         if depth <= 0 or self.dice.random() < 0.3:

@@ -99,13 +99,18 @@ impl Session {
         let (mut text, mut end, mut is_default) = (String::new(), 0, false);
         for token in Tokens::new(sql) {
             let is_value = match token.kind {
-                Kind::Text | Kind::Blob | Kind::Number => true,
+                Kind::Text | Kind::Number => true,
                 // SQLite takes a name behind DEFAULT for a text.
                 Kind::Word | Kind::Quoted if is_default => !token.is("VALUES"),
                 _ => token.is_any(&["TRUE", "FALSE"]),
             };
+            let shown = match token.kind {
+                Kind::Blob => "x?",
+                _ if is_value => "?",
+                _ => token.text,
+            };
             let gap = (end > 0 && token.start > end).then_some(' ');
-            for letter in gap.into_iter().chain(if is_value { "?" } else { token.text }.chars()) {
+            for letter in gap.into_iter().chain(shown.chars()) {
                 if text.len() >= REDACTED_BYTES {
                     return text + "...";
                 }

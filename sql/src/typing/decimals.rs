@@ -9,7 +9,7 @@
 //! decimal is a column or *closed* like this. Only the operands of a calculation stay unclosed, so
 //! that a quotient is not rounded before the end.
 
-use quorate::schema::TextType;
+use quorate::schema::{TextType, Type};
 
 use super::expressions::{Expression, Form};
 use super::{Ty, Typer};
@@ -76,18 +76,31 @@ impl Typer<'_, '_> {
     /// A calculation with a decimal among its unclosed operands.
     pub(super) fn calculate(&mut self, id: ExprId, operands: &[Expression]) -> (Ty, Form) {
         for operand in operands.iter().filter(|it| !it.ty.is_decimal()) {
-            let is_open = self.is_open(operand.id);
-            let is_exact = self.is_calculation(operand.id) || self.digits(operand.id).is_some();
             self.make_exact(operand.id);
-            // A REAL column stays as it is, so that the calculation refuses it.
-            if (is_open && !is_exact || matches!(operand.ty, Ty::Given(_)))
-                && self.around.mode == Mode::Strict
-            {
-                self.call_on(operand.span, Ending::Strict.function());
+            if self.around.mode == Mode::Strict {
+                self.convert_operand(operand);
             }
         }
         self.use_exact_function(id, self.around.mode);
         (Ty::Decimal, Form::Unclosed)
+    }
+
+    /// A REAL column stays as it is, so that the calculation refuses it.
+    fn convert_operand(&mut self, operand: &Expression) {
+        let is_open = self.is_open(operand.id);
+        if self.digits(operand.id).is_some() || is_open && self.is_calculation(operand.id) {
+            return;
+        }
+        // Beside `id = 2.5`, SQLite puts that real in the place of an integer column.
+        let is_integer = matches!(operand.ty.field_type(), Some(Type::Signed(_) | Type::Autoid));
+        if is_integer && operand.is_stored() {
+            self.edits.wrap(operand.span, "CAST(", "AS INTEGER)");
+        } else if is_open
+            || matches!(operand.ty, Ty::Given(_))
+            || matches!(operand.ty.plain(), Ty::Integer)
+        {
+            self.call_on(operand.span, Ending::Strict.function());
+        }
     }
 
     /// Makes decimals of all choices, if one is a decimal and none is other text.

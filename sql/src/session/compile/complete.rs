@@ -66,7 +66,8 @@ impl Session {
         prepared.kept.direct = direct;
         prepared.assumptions.extend(planning.take().assumptions);
         prepared.decimals = decimals.to_vec();
-        typed.warnings.iter().for_each(|warning| self.warn(warning));
+        // A running statement has given them when it was compiled first.
+        typed.warnings.iter().filter(|_| !is_running).for_each(|warning| self.warn(warning));
         describe(&mut prepared, typed);
         Ok(prepared)
     }
