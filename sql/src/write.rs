@@ -192,7 +192,7 @@ impl Writing {
             return Ok(());
         }
         let old = |value: &Value| match value {
-            Value::Text(text) if let Some(old) = self.spellings.get(text) => old.as_str().into(),
+            Value::Text(text) => self.spellings.get(text).unwrap_or(text).as_str().into(),
             other => other.clone(),
         };
         let respelled: Vec<Value> = values.iter().map(old).collect();

@@ -12,8 +12,10 @@ from datetime import date
 from decimal import Decimal, localcontext
 from fractions import Fraction
 from random import Random
-from typing import Any
+from typing import Any, TypeVar
 from uuid import UUID
+
+T = TypeVar("T")
 
 Row = dict[str, Any]
 Tables = dict[str, list[Row]]
@@ -146,7 +148,7 @@ class Author:
         self.tables = tables
         self.values: dict[str, Any] = {}
 
-    def pick(self, *makers: Callable[[], Any]) -> Any:
+    def pick(self, *makers: Callable[[], T]) -> T:
         return self.dice.choice(makers)()
 
     def parameter(self, name: str, choices: list[Any]) -> Form:
@@ -362,7 +364,11 @@ class Author:
             if word == "UNION ALL":
                 return [row for part in parts for row in part]
             sets = [{tuple(row.values()) for row in part} for part in parts]
-            combine = {"UNION": set.union, "EXCEPT": set.difference, "INTERSECT": set.intersection}
+            combine: dict[str, Callable[..., set[Any]]] = {
+                "UNION": set.union,
+                "EXCEPT": set.difference,
+                "INTERSECT": set.intersection,
+            }
             return [dict(zip(COLUMNS, row, strict=True)) for row in combine[word](*sets)]
 
         return form(f" {word} ".join("{}" for _ in arms), model, *arms)

@@ -62,7 +62,7 @@ class Postgres:
         assert self.psql.stdin
         assert self.psql.stdout
         print(f"{script};\n\\echo {self.END}", file=self.psql.stdin, flush=True)
-        rows = []
+        rows: Rows = []
         for line in self.psql.stdout:
             if line.strip() == self.END:
                 return rows
@@ -78,9 +78,9 @@ def postgres(seconds: int) -> Iterator[Postgres]:
     with tempfile.TemporaryDirectory() as folder:
         os.chmod(folder, 0o777)
         data = f"{folder}/data"
-        initdb = [programs / "initdb", "--no-sync", "--auth=trust", "--username=judge", data]
+        initdb = [f"{programs}/initdb", "--no-sync", "--auth=trust", "--username=judge", data]
         subprocess.run(initdb, check=True, capture_output=True, cwd=folder, **user)
-        words = ["timeout", "--signal=INT", str(seconds), programs / "postgres", "-D", data]
+        words = ["timeout", "--signal=INT", str(seconds), f"{programs}/postgres", "-D", data]
         words += ["-k", folder, "-h", "", "-F", "--jit=off", "--log_min_messages=fatal"]
         server = subprocess.Popen(words, cwd=folder, stderr=subprocess.DEVNULL, **user)
         try:
@@ -88,7 +88,7 @@ def postgres(seconds: int) -> Iterator[Postgres]:
             while subprocess.run([programs / "pg_isready", *address]).returncode:
                 assert server.poll() is None, "PostgreSQL did not start"
                 time.sleep(0.1)
-            psql = [programs / "psql", *address, "-XAt", "--set=ON_ERROR_STOP=1"]
+            psql = [f"{programs}/psql", *address, "-XAt", "--set=ON_ERROR_STOP=1"]
             pipes: Any = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True}
             with subprocess.Popen(psql, **pipes) as client:
                 judge = Postgres(client)

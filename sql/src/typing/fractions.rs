@@ -182,17 +182,16 @@ impl Typer<'_, '_> {
                     self.read_exactly(self.bindings.notes[id.0].definition)
                 }
                 Node::Case(case) => case.results.iter().for_each(|it| self.make_value_exact(*it)),
-                Node::Call(call)
-                    if let Some(choice) = Choice::of(&self.function_name(call), call) =>
-                {
-                    for value in choice.values {
-                        match choice.compares {
-                            true => self.make_comparable(value),
-                            false => self.make_value_exact(value),
-                        }
-                    }
-                }
                 Node::Call(call) => {
+                    if let Some(choice) = Choice::of(&self.function_name(call), call) {
+                        for value in choice.values {
+                            match choice.compares {
+                                true => self.make_comparable(value),
+                                false => self.make_value_exact(value),
+                            }
+                        }
+                        continue;
+                    }
                     self.use_exact_function(id, Mode::Lenient);
                     match call.is_distinct {
                         true => call.arguments.iter().for_each(|it| self.make_comparable(*it)),

@@ -39,13 +39,13 @@ impl Session {
         let mut told = Vec::new();
         let is_changed = match tree.query_of_new_table() {
             Some(start) => self.create_from_query(sql, start, values, &mut told)?,
-            None if let Some(index) = indexes::rebuilt(&tree)? => {
-                self.change_schema(|session, _| session.edit_of_rebuild(&index))?
-            }
-            None => self.change_schema(|session, from| match clauses::alteration(&tree)? {
-                Some((table, rules)) => session.edit_of_rules(&table, rules).map(Some),
-                None => session.edit_of(&tree, from, &mut told),
-            })?,
+            None => match indexes::rebuilt(&tree)? {
+                Some(index) => self.change_schema(|session, _| session.edit_of_rebuild(&index))?,
+                None => self.change_schema(|session, from| match clauses::alteration(&tree)? {
+                    Some((table, rules)) => session.edit_of_rules(&table, rules).map(Some),
+                    None => session.edit_of(&tree, from, &mut told),
+                })?,
+            },
         };
         told.iter().filter(|_| is_changed).for_each(|warning| self.warn(warning));
         Ok(())
