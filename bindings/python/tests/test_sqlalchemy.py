@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import enum
+import subprocess
+import sys
 import uuid
 from collections.abc import Iterator
 from datetime import date, datetime, time, timedelta, timezone
@@ -257,3 +259,14 @@ def test_reflection_warns_of_the_keys_that_it_loses(engine: sa.Engine) -> None:
         connection.exec_driver_sql("CREATE INDEX by_start ON t USING prefix (s)")
     with pytest.warns(RuntimeWarning, match="of t with COLLATE CASEFOLD or USING prefix"):
         sa.MetaData().reflect(engine)
+
+
+def test_the_module_of_its_types_imports_without_sqlalchemy() -> None:
+    program = """import sys
+sys.modules["sqlalchemy"] = None
+import quorate.sqlalchemy
+print("imported")
+from quorate.sqlalchemy import DecimalText"""
+    done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True)
+    assert done.stdout == "imported\n"
+    assert "DecimalText needs SQLAlchemy" in done.stderr
