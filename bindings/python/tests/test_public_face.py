@@ -186,7 +186,6 @@ def test_no_public_call_takes_untyped_options() -> None:
     untyped = {
         function.__qualname__
         for function in public_callables()
-        if not function.__module__.startswith("sqlalchemy.")  # a column type inherits these
         for parameter in inspect.signature(function).parameters.values()
         if parameter.kind is parameter.VAR_KEYWORD and parameter.annotation in ("Any", Any)
     }

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from decimal import Decimal
-from typing import Any
+from typing import Any, Self
 
 # Tools such as pydoc import every module of a package, so this one must import without SQLAlchemy.
 try:
@@ -47,3 +47,11 @@ else:
         def result_processor(self, dialect: Any, coltype: object) -> Any:
             """Returns a ``Decimal`` also for an expression that gives text or another number."""
             return lambda it: it if it is None or isinstance(it, Decimal) else Decimal(str(it))
+
+        def copy(self, **options: object) -> Self:
+            """Another instance of this type."""
+            return super().copy(**options)
+
+        def adapt(self, cls: Any, **options: object) -> Any:
+            """This type as an instance of ``cls``, which takes the ``options``."""
+            return super().adapt(cls, **options)
