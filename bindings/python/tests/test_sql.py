@@ -221,12 +221,13 @@ def interrupted(when: Callable[[], bool]) -> Iterator[pytest.ExceptionInfo[Keybo
     thread.join()
 
 
-def is_in_a_statement(db: quorate.Database) -> Callable[[], bool]:
-    """True once the calling thread has been seen twice, 50 ms apart, inside of ``db.sql``."""
+def is_in_a_statement() -> Callable[[], bool]:
+    """True once the calling test has been seen twice, 50 ms apart, in a native call."""
     thread = threading.get_ident()
+    test = sys._getframe(1).f_code
 
     def look() -> bool:
-        return sys._current_frames()[thread].f_code is type(db).sql.__code__
+        return sys._current_frames()[thread].f_code is test
 
     def twice() -> bool:
         was_there = look()
@@ -240,7 +241,7 @@ def is_in_a_statement(db: quorate.Database) -> Callable[[], bool]:
 def test_ctrl_c_ends_a_long_statement(tmp_path: Path, is_durable: bool) -> None:
     with quorate.open("counts", COUNTS, durable=tmp_path if is_durable else None) as db:
         for statement in (ENDLESS, f"INSERT INTO Count VALUES (1, ({ENDLESS}))"):
-            with interrupted(is_in_a_statement(db)):
+            with interrupted(is_in_a_statement()):
                 db.sql(statement)
             assert db.sql("SELECT count(*) FROM Count").scalar() == 0
         assert db.sql("INSERT INTO Count VALUES (1, 1)").changes == 1
@@ -272,7 +273,7 @@ def test_ctrl_c_is_heard_while_a_commit_waits() -> None:
         assert status is not None
         guest = quorate.visit(status["members"][0]["addr"], secret=True, timeout=120)
     with guest:  # its only node is gone, so its commits wait
-        with interrupted(is_in_a_statement(guest)) as raised:
+        with interrupted(is_in_a_statement()) as raised:
             guest.sql("UPDATE Count SET value = 2")
         assert "commit is still in progress" in raised.value.__notes__[0]
         assert guest.sql("SELECT value FROM Count").scalar() == 1
