@@ -361,7 +361,12 @@ pub(crate) const LONG: &[Part] = &[
         what: "the instructions of statements from Python, at most their ceilings",
         inputs: Inputs {
             built: &["quorate-python"],
-            files: &["bindings/python/benches", "bindings/python/python"],
+            files: &[
+                "bindings/python/benches/counts.py",
+                "bindings/python/benches/sql.py",
+                "bindings/python/benches/turns.py",
+                "bindings/python/python",
+            ],
             ..Inputs::NONE
         },
         needs_programs: true,
