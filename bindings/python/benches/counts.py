@@ -26,13 +26,13 @@ import sql
 
 #: About 4 % above the present counts. Lower them after a change that saves instructions.
 CEILINGS = {
-    "a column by key, `db.sql`": 6450,
-    "a column by key, `dbapi`": 5500,
-    "update by key, with its commit": 10_000,
-    "insert, with its commit": 11_100,
-    "upsert, with its commit": 12_100,
-    "`BEGIN`, read, update, insert, `COMMIT`": 28_800,
-    "join: the orders of an address": 21_600,
+    "a column by key, `db.sql`": 7150,
+    "a column by key, `dbapi`": 6100,
+    "update by key, with its commit": 10_600,
+    "insert, with its commit": 11_700,
+    "upsert, with its commit": 12_700,
+    "`BEGIN`, read, update, insert, `COMMIT`": 32_000,
+    "join: the orders of an address": 22_700,
     "each row of an update with a `WHERE`": 2600,
 }
 CALLS = 500

@@ -123,11 +123,7 @@ def keywords(call: Any) -> dict[str, Any]:
 
 def test_calls_that_pass_keywords_on_name_the_same_ones() -> None:
     for name, method in vars(aio.Database).items():
-        if name == "sql":  # a native method has its types in the stub
-            assert [*inspect.signature(method).parameters] == [
-                *inspect.signature(quorate.Database.sql).parameters
-            ]
-        elif callable(method) and name[0] != "_" and name not in ("changes", "commit", "share"):
+        if callable(method) and name[0] != "_" and name not in ("changes", "commit", "share"):
             assert keywords(method) == keywords(getattr(quorate.Database, name)), name
     for name in ("open", "restore", "visit", "attach"):
         assert keywords(getattr(aio, name)) == keywords(getattr(quorate, name)), name

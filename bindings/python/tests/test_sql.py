@@ -12,10 +12,11 @@ import threading
 import time
 import warnings
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from datetime import date, datetime, timedelta, timezone
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import numpy
 import pandas
@@ -221,13 +222,12 @@ def interrupted(when: Callable[[], bool]) -> Iterator[pytest.ExceptionInfo[Keybo
     thread.join()
 
 
-def is_in_a_statement() -> Callable[[], bool]:
-    """True once the calling test has been seen twice, 50 ms apart, in a native call."""
+def is_in_a_statement(db: quorate.Database) -> Callable[[], bool]:
+    """True once the calling thread has been seen twice, 50 ms apart, inside of ``db.sql``."""
     thread = threading.get_ident()
-    test = sys._getframe(1).f_code
 
     def look() -> bool:
-        return sys._current_frames()[thread].f_code is test
+        return sys._current_frames()[thread].f_code is type(db).sql.__code__
 
     def twice() -> bool:
         was_there = look()
@@ -241,7 +241,7 @@ def is_in_a_statement() -> Callable[[], bool]:
 def test_ctrl_c_ends_a_long_statement(tmp_path: Path, is_durable: bool) -> None:
     with quorate.open("counts", COUNTS, durable=tmp_path if is_durable else None) as db:
         for statement in (ENDLESS, f"INSERT INTO Count VALUES (1, ({ENDLESS}))"):
-            with interrupted(is_in_a_statement()):
+            with interrupted(is_in_a_statement(db)):
                 db.sql(statement)
             assert db.sql("SELECT count(*) FROM Count").scalar() == 0
         assert db.sql("INSERT INTO Count VALUES (1, 1)").changes == 1
@@ -273,7 +273,7 @@ def test_ctrl_c_is_heard_while_a_commit_waits() -> None:
         assert status is not None
         guest = quorate.visit(status["members"][0]["addr"], secret=True, timeout=120)
     with guest:  # its only node is gone, so its commits wait
-        with interrupted(is_in_a_statement()) as raised:
+        with interrupted(is_in_a_statement(guest)) as raised:
             guest.sql("UPDATE Count SET value = 2")
         assert "commit is still in progress" in raised.value.__notes__[0]
         assert guest.sql("SELECT value FROM Count").scalar() == 1
@@ -353,3 +353,12 @@ def test_the_command_warns_and_leaves_nothing_of_an_open_transaction(tmp_path: P
     tried = query("BEGIN", "CREATE TABLE made (n INT)", "DROP TABLE kept")
     assert tried.returncode == 1 and "DROP cannot run inside a transaction" in tried.stderr
     assert query("SELECT name FROM sqlite_master").stdout.split() == ["name", "kept"]
+
+
+def test_a_mock_can_spy_on_statements() -> None:
+    with quorate.open("counts", COUNTS) as db, closing(dbapi.connect(db)) as connection:
+        for owner, name in [(db, "sql"), (connection.cursor(), "execute")]:
+            real = getattr(type(owner), name)
+            with mock.patch.object(type(owner), name, autospec=True, side_effect=real) as spy:
+                assert [*getattr(owner, name)("SELECT 1")] == [(1,)]
+            spy.assert_called_once_with(owner, "SELECT 1")

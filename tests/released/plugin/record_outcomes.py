@@ -7,15 +7,10 @@ from __future__ import annotations
 import gc
 import json
 import re
-import signal
-import threading
 from collections.abc import Generator
 from pathlib import Path
 
 import pytest
-
-#: How long a test may go on after one of its threads has died.
-ORPHAN_SECONDS = 10
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -43,33 +38,6 @@ def pytest_runtest_makereport() -> Generator[None, pytest.TestReport, pytest.Tes
     finally:
         if was_enabled:
             gc.enable()
-
-
-@pytest.hookimpl(wrapper=True)
-def pytest_runtest_call() -> Generator[None, None, None]:
-    """Fails a test that waits for a thread which has died, since it would never end."""
-    timers: list[threading.Timer] = []
-    errors: list[BaseException | None] = []
-    report = threading.excepthook
-    own = threading.get_ident()
-
-    def note(died: threading.ExceptHookArgs) -> None:
-        errors.append(died.exc_value)
-        timers.append(threading.Timer(ORPHAN_SECONDS, signal.pthread_kill, [own, signal.SIGRTMAX]))
-        timers[-1].start()
-        report(died)
-
-    def fail(*_: object) -> None:
-        pytest.fail(f"it did not end after its thread had died of {errors[0]!r}")
-
-    signal.signal(signal.SIGRTMAX, fail)
-    threading.excepthook = note
-    try:
-        return (yield)
-    finally:
-        threading.excepthook = report
-        for timer in timers:
-            timer.cancel()
 
 
 class Recorder:

@@ -20,6 +20,8 @@ from ._feeds import FeedOptions, filter_of, names
 from ._freshness import UNNAMED, Freshness
 from ._functions import finished, plain
 from ._native import Canceller, Dictionary, Events, StatusServer, Transaction
+from ._results import Result
+from ._statements import Parameters
 from .options import (
     AttachOptions,
     ClusterTuning,
@@ -113,6 +115,9 @@ class Callbacks:
             return True if there is None else finished(there.by_name[name](*args), name)
 
         return {name: partial(call, name) for name in self.by_name}
+
+
+_sql = _native.DatabaseBase.sql
 
 
 class Database(_native.DatabaseBase):
@@ -212,6 +217,34 @@ class Database(_native.DatabaseBase):
                     raise
             time.sleep(random.uniform(0, min(attempt * 0.0002, 0.005)))
         raise ParameterError(f"attempts must be at least 1, not {attempts}")
+
+    def sql(
+        self,
+        statement: str,
+        parameters: Parameters | None = None,
+        *,
+        freshness: Freshness | int | None = None,
+    ) -> Result:
+        """Runs one SQL statement as a transaction of its own, and returns all its rows.
+
+        ``parameters`` is a sequence for ``?``, or a mapping for ``:name``. A statement that writes
+        is retried after a conflict. For several statements use ``tx.sql`` or ``quorate.dbapi``.
+        ``freshness`` is as for ``transaction``.
+
+        >>> with open("demo", "declare database demo; class Note { string text; list; };") as db:
+        ...     db.sql("INSERT INTO Note VALUES (?), (?)", ("hello", "world")).changes
+        ...     [row.text for row in db.sql("SELECT text FROM Note ORDER BY text DESC")]
+        2
+        ['world', 'hello']
+        """
+        # This stays a function of Python, so that programs can wrap it and mock it as one.
+        if freshness is None:
+            return _sql(self, statement, parameters)
+        return _sql(self, statement, parameters, freshness=freshness)
+
+    def __getstate__(self) -> dict[str, Any]:
+        """For ``copy``, which refuses a class with a native base otherwise."""
+        return vars(self)
 
     def call(
         self,
@@ -481,10 +514,6 @@ class Database(_native.DatabaseBase):
         Connections of ``quorate.sqlite`` are rolled back and ended first, even if the call is
         refused."""
         self._objects.close()
-
-    def __getstate__(self) -> dict[str, Any]:
-        """For ``copy``, which refuses a class with a native base otherwise."""
-        return vars(self)
 
     def __enter__(self) -> Database:
         return self

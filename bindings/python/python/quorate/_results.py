@@ -76,6 +76,10 @@ class Result(_native.ResultBase, Sequence[Any]):
         """The rows as a new list."""
         return [*self]
 
+    def scalar(self) -> Any:
+        """The first value of the first row; None without rows."""
+        return _native.ResultBase.scalar(self)
+
     def dicts(self) -> list[dict[str, Any]]:
         """Each row as a dict. The columns must have different names."""
         self._check_names()

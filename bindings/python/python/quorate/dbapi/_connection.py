@@ -15,6 +15,8 @@ from ._exceptions import InterfaceError, ProgrammingError, translate, translated
 
 # Not called through ``self``, since a program's subclass may have such names of its own.
 _Native = _native.SqlCursor
+_execute = _Native.execute
+_one = _Native._one
 
 
 class Connection:
@@ -175,6 +177,11 @@ class Cursor(_native.SqlCursor):
         neither has its number only after the commit."""
         return _Native._lastrowid(self)
 
+    def execute(self, operation: str, parameters: Parameters | None = None) -> Cursor:
+        """Runs one statement, with a sequence for ``?`` or a mapping for ``:name``."""
+        _execute(self, operation, parameters)
+        return self
+
     @translated
     def executemany(self, operation: str, seq_of_parameters: Iterable[Parameters]) -> Cursor:
         """Runs an INSERT, UPDATE or DELETE once for each set of parameters. With ``autocommit``
@@ -185,9 +192,17 @@ class Cursor(_native.SqlCursor):
         _Native._reset(self, connection._session, changes)
         return self
 
+    def fetchone(self) -> Any:
+        """The next row, or None."""
+        return _one(self)
+
     def fetchmany(self, size: int | None = None) -> list[Any]:
         """The next ``size`` rows, by default ``arraysize``."""
         return self._take(self.arraysize if size is None else size)
+
+    def fetchall(self) -> list[Any]:
+        """All rows that are left."""
+        return self._take(None)
 
     def setinputsizes(self, sizes: object) -> None:
         """Does nothing."""
