@@ -55,15 +55,15 @@ const CLUSTER: Layers = &[
 
 const SQL: Layers = &[
     // Errors, the text of statements, and values with their conversions.
-    &["access", "addresses", "calendar", "connection_cell", "error"],
+    &["access", "addresses", "calendar", "error"],
     &["interrupt", "rowid", "syntax", "value"],
     &["casefold", "convert", "series", "turns"],
-    &["decimal", "hidden", "numeric", "packed"],
+    &["decimal", "hidden", "numeric"],
     // The limits on memory.
     &["account"],
     &["status"],
     &["memory"],
-    &["allowance", "batch", "uncommitted"],
+    &["allowance"],
     // SQLite's statements and connections, which know no class.
     &["functions", "sqlite"],
     &["guard"],
@@ -76,10 +76,11 @@ const SQL: Layers = &[
     &["apply", "declared", "edit"],
     // Planning, writing and reading.
     &["plan", "write"],
+    &["uncommitted"],
     &["context"],
     &["walk"],
     // The two ways to run a statement: without SQLite, and through its callbacks.
-    &["direct", "feed", "vtab"],
+    &["direct", "vtab"],
     // The sessions.
     &["file", "session"],
 ];

@@ -1,7 +1,8 @@
 //! A transaction together with the connection it runs on.
 
 use quorate::{CommitError, Transaction};
-use quorate_sql::ConnectionCell;
+
+use crate::shortcuts::ConnectionCell;
 
 /// See the module.
 pub(crate) enum Running {
@@ -11,7 +12,7 @@ pub(crate) enum Running {
 
 /// A transaction that SQL began on a connection of its own.
 pub(crate) struct Adopted {
-    pub(crate) own: ConnectionCell,
+    pub(crate) own: quorate_sql::Own,
     /// The database's connection, which counts for it.
     pub(crate) token: Option<ConnectionCell>,
 }
@@ -22,7 +23,7 @@ impl Running {
     pub(crate) fn with<R>(&mut self, work: impl FnOnce(&mut Option<Transaction<'_>>) -> R) -> R {
         match self {
             Running::Pooled(cell) => cell.with_transaction(work),
-            Running::Adopted(adopted) => adopted.own.with_transaction(work),
+            Running::Adopted(adopted) => adopted.own.with_dependent_mut(|_, tx| work(tx)),
         }
     }
 
@@ -56,9 +57,8 @@ impl Running {
                 cell
             }
             Running::Adopted(adopted) => {
-                let Adopted { mut own, token } = *adopted;
-                own.end();
-                token.unwrap_or(own)
+                let Adopted { own, token } = *adopted;
+                token.unwrap_or_else(|| ConnectionCell::new(own.into_owner().into_inner()))
             }
         }
     }

@@ -41,7 +41,6 @@ mod batch;
 mod changes;
 mod deleted;
 mod drafting;
-mod edit;
 mod effort;
 mod handle;
 mod listed;

@@ -117,8 +117,6 @@ pub(super) struct Changed {
 pub(super) enum Learned {
     /// An index took this key, so a unique index did not have it.
     KeyAccepted(IndexId, KeyBytes),
-    /// This record of the snapshot was updated, which may have stood for its read.
-    RecordUpdated(ClassId, u64),
     /// This record could be added to.
     RecordThere(Handle),
     /// The new record with this provisional number has this autoid.
@@ -679,17 +677,17 @@ impl Overlay {
     }
 
     /// Takes back the newest first write of a record; all steps since are taken back already.
-    pub(super) fn revert_first_write(&mut self) -> Learned {
+    pub(super) fn revert_first_write(&mut self) -> Option<Learned> {
         let ((class, id), written) = self.changed.last().expect("the mark counts fewer");
         written.image().into_iter().for_each(|image| self.size.remove(image));
-        let learned = match written {
+        let added_to = match written {
             Written::Changed(&Changed { creation, added: Some(_), .. }) => {
-                Learned::RecordThere(Handle { class, id, creation })
+                Some(Handle { class, id, creation })
             }
-            _ => Learned::RecordUpdated(class, id),
+            _ => None,
         };
         self.changed.pop();
-        learned
+        added_to.map(Learned::RecordThere)
     }
 
     fn put_in(&mut self, index: IndexId, entry: EntryKey) {

@@ -141,8 +141,9 @@ impl Transaction<'_> {
             }
         }
         while state.overlay.changed.listed() > mark.listed {
-            let learned = state.overlay.revert_first_write();
-            if self.is_certified() {
+            if let Some(learned) =
+                state.overlay.revert_first_write().filter(|_| self.is_certified())
+            {
                 self.keep_as_read(state, learned);
             }
         }
@@ -185,9 +186,6 @@ impl Transaction<'_> {
                 }
             }
             Learned::Autoid { .. } => {}
-            Learned::RecordUpdated(class, id) => {
-                state.reads_of(&classes[class.0 as usize]).point(record_point(class, id));
-            }
             Learned::RecordThere(record) => {
                 state.overlay.dependencies.push(Dependency::Record(record));
                 if classes[record.class.0 as usize].local {

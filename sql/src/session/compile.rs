@@ -7,4 +7,3 @@ mod automatic;
 mod complete;
 mod outdated;
 pub(crate) mod prepare;
-mod writes;

@@ -6,6 +6,7 @@ use quorate::Freshness;
 use rusqlite::config::DbConfig;
 
 use crate::memory::{self, LIMIT_MIN_BYTES};
+use crate::session::Done;
 use crate::session::compile::prepare::{Action, Prepared};
 use crate::session::confined::only_in_copy;
 use crate::syntax::{Setting, Tree};
@@ -97,14 +98,11 @@ pub(crate) fn compile(tree: &Tree<'_>) -> Result<Option<Prepared>, Error> {
 }
 
 impl Session {
-    fn answer(&mut self, row: &[SqlValue<'_>]) -> Result<(), Error> {
-        self.rows.fill(row.len(), &self.context.interrupt).push_row(row.iter().cloned())
-    }
-
-    pub(crate) fn pragma(&mut self, pragma: Pragma) -> Result<(), Error> {
+    pub(crate) fn pragma(&mut self, pragma: Pragma) -> Result<Done, Error> {
+        let answer = |number: u64| Ok((vec![vec![SqlValue::from(number)]], None));
         match pragma {
             Pragma::Idle([]) => {}
-            Pragma::Idle(row) => return self.answer(row),
+            Pragma::Idle(row) => return Ok((vec![row.to_vec()], None)),
             Pragma::Synced => self.warn(
                 "PRAGMA synchronous has no effect: durability is chosen when the database is \
                  opened",
@@ -121,17 +119,17 @@ impl Session {
                         found.map_or(SqlValue::Null, |(word, _)| (*word).into())
                     }
                 };
-                return self.answer(&[value]);
+                return Ok((vec![vec![value]], None));
             }
             Pragma::SetFreshness(freshness) => self.choose_freshness(freshness)?,
-            Pragma::ForeignKeys(None) => return self.answer(&[0.into()]),
+            Pragma::ForeignKeys(None) => return answer(0),
             Pragma::MemoryLimit(chosen) if self.context.client.get().is_some() => {
                 return match chosen {
-                    None => self.answer(&[Allowance::limit_bytes().into()]),
+                    None => answer(Allowance::limit_bytes()),
                     Some(_) => Err(only_in_copy("PRAGMA memory_limit")),
                 };
             }
-            Pragma::MemoryLimit(None) => return self.answer(&[memory::limit_bytes().into()]),
+            Pragma::MemoryLimit(None) => return answer(memory::limit_bytes()),
             Pragma::MemoryLimit(Some(bytes)) => memory::choose(bytes),
             Pragma::ForeignKeys(Some(is_on)) => {
                 // Temporary tables are SQLite's own, and it keeps their foreign keys.
@@ -146,6 +144,6 @@ impl Session {
                 }
             }
         }
-        Ok(())
+        Ok((Vec::new(), None))
     }
 }

@@ -1,6 +1,6 @@
 //! Single statements of tasks and greenlets, whose commits are tickets.
 //!
-//! A statement is tried in the event loop's thread, and a long one runs in a thread of the
+//! A statement on one row runs in the event loop's thread, and any other in a thread of the
 //! package. Neither waits there for its commit. Whatever must wait before it, such as a change of
 //! the schema or a statement that has to take its turn, is left to the blocking form.
 
@@ -10,12 +10,11 @@ use std::sync::{Arc, OnceLock};
 use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
 use quorate::{CommitError, CommitOptions, Committed, Freshness};
-use quorate_sql::{Batch, Call, Deferred, Error, ErrorKind, Incomplete};
+use quorate_sql::{Deferred, Error, ErrorKind, Incomplete};
 
-use super::ResultBase;
 use super::running::{self, Interrupter, Job, Watched};
-use super::shape::{Kind, Shape};
-use super::values::{Given, LastId, Outcome};
+use super::shape::{Inserts, Kind, Shape};
+use super::values::{Answer, Given, LastId, Outcome};
 use crate::database::Database;
 use crate::errors::{OrRaise, Raise};
 use crate::freshness;
@@ -31,9 +30,9 @@ const STARTS_MAX: usize = 3;
 pub(crate) struct Statement {
     database: Py<Database>,
     text: String,
-    given: Given<'static>,
+    given: Given,
     /// In place of `given` if that has decimals, from the first start on.
-    settled: OnceLock<Given<'static>>,
+    settled: OnceLock<Given>,
     interrupter: Interrupter,
     freshness: Option<Freshness>,
     /// The node has caught up since the statement was given.
@@ -42,7 +41,7 @@ pub(crate) struct Statement {
 
 /// The state of a statement after its run.
 enum Ran {
-    Query(Outcome, Batch),
+    Query(Outcome),
     Write(Deferred, Arc<Shape>),
     /// It lost a conflict that this node knew of.
     Lost,
@@ -58,12 +57,7 @@ impl Statement {
         parameters: &Bound<'_, PyAny>,
         freshness: Option<&Bound<'_, PyAny>>,
     ) -> PyResult<Self> {
-        Ok(Statement::of(
-            database,
-            text,
-            Given::copies_of(parameters)?,
-            freshness::parse(freshness)?,
-        ))
+        Ok(Statement::of(database, text, Given::new(parameters)?, freshness::parse(freshness)?))
     }
 
     /// Ends a run that takes long, also one that begins only later.
@@ -104,8 +98,8 @@ impl Statement {
     }
 
     /// Runs the statement to its end in this thread.
-    fn finish<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
-        super::run_job(py, self.database.get(), &self.job(), &mut self.given().to_owned())
+    fn finish<'py>(&self, py: Python<'py>) -> PyResult<Answer<'py>> {
+        super::run_job(py, self.database.get(), self.job())
     }
 }
 
@@ -113,7 +107,7 @@ impl Statement {
     fn of(
         database: Py<Database>,
         text: String,
-        given: Given<'static>,
+        given: Given,
         freshness: Option<Freshness>,
     ) -> Statement {
         Statement {
@@ -127,13 +121,14 @@ impl Statement {
         }
     }
 
-    fn given(&self) -> &Given<'static> {
+    fn given(&self) -> &Given {
         self.settled.get().unwrap_or(&self.given)
     }
 
     fn job(&self) -> Job<'_> {
         Job {
             statement: &self.text,
+            given: self.given().clone(),
             interrupter: Some(self.interrupter.clone()),
             is_pooled: true,
             most: None,
@@ -157,29 +152,30 @@ impl Statement {
         watched.session.set_freshness(self.freshness);
         let shape = watched.compile(py, &self.text)?;
         if !self.given().is_settled() {
-            let mut settled = self.given.to_owned();
+            let mut settled = self.given.clone();
             settled.settle(py, &shape)?;
             self.settled.get_or_init(|| settled);
         }
-        let mut rows = Batch::default();
-        let outcome = match shape.kind {
-            Kind::Query if may_block => {
-                let job = (&self.job(), &mut self.given().to_owned());
-                Some(running::run(py, database, place, &shape, job, &mut rows)?)
-            }
-            Kind::Query => {
-                let tried = watched.execute(&self.text, self.given(), Call::default(), &mut rows);
-                watched.conclude(py, &self.text, tried)?
-            }
+        if !may_block && !self.is_brief(watched) {
+            return Ok(Ran::NotHere);
+        }
+        match shape.kind {
+            Kind::Query => running::run(py, database, place, &shape, self.job()).map(Ran::Query),
             Kind::Write => {
                 let interrupter = Some(self.interrupter.clone());
                 let write = |watched: &mut Watched| self.write(watched, may_block, options);
-                let deferred = watched.detached(py, &self.text, interrupter, write)?;
-                return Ok(deferred.map_or(Ran::Lost, |deferred| Ran::Write(deferred, shape)));
+                watched.detached(py, &self.text, interrupter, write).map(|it| match it {
+                    Some(deferred) => Ran::Write(deferred, shape),
+                    None => Ran::Lost,
+                })
             }
-            _ => None,
-        };
-        Ok(outcome.map_or(Ran::NotHere, |outcome| Ran::Query(outcome, rows)))
+            _ => Ok(Ran::NotHere),
+        }
+    }
+
+    fn is_brief(&self, Watched { session, .. }: &Watched) -> bool {
+        let Some(values) = self.given().positional() else { return false };
+        session.is_brief(values) || session.is_brief_until_commit(values)
     }
 
     /// None after a conflict.
@@ -196,7 +192,7 @@ impl Statement {
             (is_wanted && (may_block || self.database.get().is_commit_brief(tx))).then_some(options)
         };
         let deferred = self.given().with_params(|params| {
-            watched.session.write_deferred(&self.text, params, is_fresh, may_block, may_submit)
+            watched.session.write_deferred(&self.text, params, is_fresh, may_submit)
         });
         match deferred {
             Err(error) if error.kind() == ErrorKind::Conflict => Ok(None),
@@ -210,9 +206,7 @@ impl Statement {
         let ticket = match ran {
             Ran::NotHere | Ran::Write(Deferred::Declined, _) => return Ok(None),
             Ran::Lost => return false.into_py_any(py).map(Some),
-            Ran::Query(outcome, mut rows) => {
-                return Ok(Some(ResultBase::of(py, outcome, &mut rows)?.unbind()));
-            }
+            Ran::Query(outcome) => return outcome.into_python(py)?.into_py_any(py).map(Some),
             Ran::Write(Deferred::Submitted(underway, incomplete), shape) => {
                 Ticket::of(database, underway, move |py, outcome| {
                     owned.get().complete(py, incomplete, shape, outcome)
@@ -244,31 +238,39 @@ impl Statement {
             outcome => outcome.or_raise(py)?,
         };
         let database = self.database.get();
-        let mut completed = database.sessions.lend(|place| {
+        let completed = database.sessions.lend(|place| {
             let session = &mut Watched::at(py, database, place)?.session;
             let completed = self
                 .given()
                 .with_params(|params| session.complete(&self.text, params, incomplete, &committed));
             completed.map_err(|error| (error, &*self.text)).or_raise(py)
         })?;
+        let has_inserted = match shape.inserts {
+            Inserts::None => false,
+            Inserts::Some => completed.is_last_rowid_new,
+            Inserts::All => true,
+        };
+        let last_id = completed.last_rowid.filter(|_| has_inserted && completed.changed_rows > 0);
         let outcome = Outcome {
             shape,
+            batch: completed.rows,
             goes_on: false,
             changes: Some(completed.changed_rows),
-            last_id: completed.last_rowid.map(LastId::Known),
+            last_id: last_id.map(LastId::Known),
         };
-        ResultBase::of(py, outcome, &mut completed.rows).map(Bound::unbind)
+        outcome.into_python(py)?.into_py_any(py)
     }
 }
 
 /// Runs a statement for a greenlet, which awaits the commit of a write to one row on its hub.
-pub(super) fn run_on_hub<'py>(
+pub(crate) fn run_on_hub<'py>(
     database: &Bound<'py, Database>,
     text: &str,
-    given: Given<'static>,
+    parameters: &Bound<'py, PyAny>,
     freshness: Option<Freshness>,
-) -> PyResult<Bound<'py, PyAny>> {
+) -> PyResult<Answer<'py>> {
     let py = database.py();
+    let given = Given::new(parameters)?;
     let statement = Statement::of(database.clone().unbind(), text.to_owned(), given, freshness);
     // Not by a ticket, whose interruption is taken for that of a commit.
     freshness::wait(py, database.get().confirm(py, freshness)?)?;
@@ -281,8 +283,8 @@ pub(super) fn run_on_hub<'py>(
                 Err(raised)
             })??;
         }
-        if answer.bind(py).is_instance_of::<ResultBase>() {
-            return Ok(answer.into_bound(py));
+        if answer.is_truthy(py)? {
+            return answer.bind(py).extract();
         }
     }
     statement.get().finish(py)

@@ -15,8 +15,7 @@ from ._exceptions import InterfaceError, ProgrammingError, translate, translated
 
 # Not called through ``self``, since a program's subclass may have such names of its own.
 _Native = _native.SqlCursor
-_execute = _Native.execute
-_one = _Native._one
+_execute, _one = _Native._execute, _Native._one
 
 
 class Connection:
@@ -147,7 +146,6 @@ class Cursor(_native.SqlCursor):
 
     #: The default number of rows for ``fetchmany``.
     arraysize = 1
-    connection: Connection
 
     def __init__(self, connection: Connection) -> None:
         self.connection = connection
@@ -179,7 +177,10 @@ class Cursor(_native.SqlCursor):
 
     def execute(self, operation: str, parameters: Parameters | None = None) -> Cursor:
         """Runs one statement, with a sequence for ``?`` or a mapping for ``:name``."""
-        _execute(self, operation, parameters)
+        try:
+            _execute(self, self.connection._session, operation, parameters)
+        except _errors.Error as error:
+            translate(error)
         return self
 
     @translated
@@ -213,6 +214,9 @@ class Cursor(_native.SqlCursor):
     def close(self) -> None:
         """Frees its rows. ``rowcount`` and ``lastrowid`` stay."""
         _Native._close(self)
+
+    def __iter__(self) -> Cursor:
+        return self
 
     def __enter__(self) -> Cursor:
         return self
