@@ -159,6 +159,10 @@ def _python() -> Iterator[Comparison]:
     yield Comparison("sql", "SQL: a column by key, through `db.sql`", "SQLite", ratio)
     ratio = _cell("python-sql", "update of all rows", "ratio, db.sql")
     yield Comparison("sql", "SQL: updating a whole table", "SQLite", ratio)
+    for (_, *lines), kind in zip(Result.of("writes").tables(), ["everyday", "bulk"], strict=True):
+        worst = min(lines, key=lambda line: float(line[-1]))
+        workload = f"SQL: the slowest {kind} write: {worst[0]}"
+        yield Comparison("everyday-writes", workload, "SQLite", float(worst[-1]))
     # Medians, because a few queries with a better plan lift a geometric mean.
     medians = everyday_medians(Result.of("everyday"))
     for ratio, orders in zip(medians, ["10 000", "a million"], strict=True):

@@ -1,5 +1,4 @@
 //! The state that a session shares with the callbacks of its virtual tables.
-#![allow(clippy::mem_forget)] // inside of `self_cell!`
 
 pub(crate) mod functions;
 
@@ -8,79 +7,44 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
-use quorate::{Access, BeginError, Client, Connection, Handle, Isolation, Transaction};
-use self_cell::{MutBorrow, self_cell};
+use quorate::{Client, Connection, Handle, Transaction};
 
+use crate::connection_cell::ConnectionCell;
 use crate::error::engine;
 use crate::interrupt::Interrupt;
 use crate::rowid::{LastRow, Rowids};
-use crate::write::{Writing, Written};
+use crate::write::Written;
 use crate::{Error, ErrorKind};
-
-type MaybeTransaction<'c> = Option<Transaction<'c>>;
-
-self_cell!(
-    /// A transaction of the engine with the connection that it borrows.
-    pub struct Own {
-        owner: MutBorrow<Connection>,
-        #[covariant]
-        dependent: MaybeTransaction,
-    }
-);
 
 /// The transaction in which statements run.
 pub(crate) enum Open {
-    Own(Own),
+    /// A session keeps this between its transactions, so that it begins one without an allocation.
+    Own(ConnectionCell),
     /// The program's, for one statement; see `session::lent`.
     Lent(&'static Transaction<'static>),
 }
 
-impl std::fmt::Debug for Own {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Own").finish_non_exhaustive()
-    }
-}
-
 impl Open {
-    #[inline]
-    pub(crate) fn begin(
-        connection: Connection,
-        access: Access,
-        isolation: Isolation,
-    ) -> Result<Open, BeginError> {
-        Own::try_new(MutBorrow::new(connection), |connection| {
-            connection.borrow_mut().begin(access, isolation).map(Some)
-        })
-        .map(Open::Own)
+    /// It has no transaction yet.
+    pub(crate) fn new(connection: Connection) -> Rc<Open> {
+        Rc::new(Open::Own(ConnectionCell::new(connection)))
     }
 
     #[inline]
     pub(crate) fn transaction(&self) -> &Transaction<'_> {
         match self {
-            Open::Own(own) => own.borrow_dependent().as_ref().expect("only the commit takes it"),
+            Open::Own(own) => own.transaction().expect("only an open transaction is shared"),
             Open::Lent(transaction) => transaction,
         }
     }
 
-    /// Ends the transaction with `commit`.
-    pub(crate) fn end<R>(self, commit: impl FnOnce(Transaction<'_>) -> R) -> (Connection, R) {
-        let mut own = self.into_own();
-        let result = own.with_dependent_mut(|_, transaction| {
-            commit(transaction.take().expect("a transaction commits once"))
-        });
-        (own.into_owner().into_inner(), result)
-    }
-
-    /// Rolls back.
+    /// The cell, to begin or end its transaction.
     #[inline]
-    pub(crate) fn close(self) -> Connection {
-        self.into_own().into_owner().into_inner()
-    }
-
-    #[inline]
-    pub(crate) fn into_own(self) -> Own {
-        let Open::Own(own) = self else { unreachable!("only its lender ends a transaction") };
-        own
+    pub(crate) fn own(open: &mut Rc<Open>) -> &mut ConnectionCell {
+        match Rc::get_mut(open).expect("statements are reset before their transaction ends") {
+            Open::Own(own) => own,
+            Open::Lent(_) => unreachable!("only its lender ends a transaction"),
+        }
     }
 }
 
@@ -96,8 +60,6 @@ pub(crate) struct Context {
     pub(crate) is_used: Cell<bool>,
     /// The error of a callback. SQLite could only pass on its text.
     pub(crate) failure: RefCell<Option<Error>>,
-    /// Set while a statement writes to a class.
-    pub(crate) writing: RefCell<Option<Writing>>,
     /// The rows that `RETURNING` reads.
     pub(crate) written: RefCell<Rc<Vec<Written>>>,
     /// How many rows the cursors have read by scans and by indexes of values.
@@ -121,8 +83,7 @@ pub(crate) struct Context {
     pub(crate) rowids: Rowids,
     /// `RETURNING` is being evaluated, and will be again with the autoids that the commit gives.
     pub(crate) returns_again: Cell<bool>,
-    /// The running statement names no autoid. SQLite still asks for all columns of an UPDATE, and
-    /// for the rowid of each row that it writes.
+    /// The running statement names no autoid. SQLite still asks for rowids to merge an `OR`.
     pub(crate) ignores_autoids: Cell<bool>,
 }
 
@@ -142,6 +103,12 @@ impl Context {
         self.open.borrow().clone().ok_or_else(none)
     }
 
+    /// The error of a callback, if that has ended a statement of SQLite with this `error`.
+    pub(crate) fn cause_of(&self, error: Error) -> Error {
+        // Without memory for a value, SQLite gives a callback NULL, which may be refused as such.
+        self.failure.take().filter(|_| error.kind() != ErrorKind::Memory).unwrap_or(error)
+    }
+
     /// Lets the database take the snapshot away until a statement uses it again.
     #[inline]
     pub(crate) fn pause(&self) {
@@ -153,7 +120,7 @@ impl Context {
     pub(crate) fn with_idle<R>(&self, work: impl FnOnce(&mut Transaction<'_>) -> R) -> Option<R> {
         let mut open = self.open.try_borrow_mut().ok()?;
         let Open::Own(open) = Rc::get_mut(open.as_mut()?)? else { return None };
-        open.with_dependent_mut(|_, transaction| transaction.as_mut().map(work))
+        open.with_transaction(|transaction| transaction.as_mut().map(work))
     }
 
     /// The autoid of a new record of the open transaction, which takes one now if it must. None if

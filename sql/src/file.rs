@@ -191,11 +191,11 @@ impl FileSession {
             // The file can be read without a quorum, so the classes must not fail its statements.
             let wants_current = self.database.default_freshness() != quorate::Freshness::Local;
             connection.fresh_if_possible(wants_current, None).map_err(engine)?;
-            let open =
-                Open::begin(connection, Access::ReadOnly, Isolation::Snapshot).map_err(engine)?;
+            let mut open = Open::new(connection);
+            Open::own(&mut open).begin(Access::ReadOnly, Isolation::Snapshot).map_err(engine)?;
             if self.tables.are_of(open.transaction().dictionary()) {
                 self.show_classes(shows_classes)?;
-                self.context.open.replace(Some(Rc::new(open)));
+                self.context.open.replace(Some(open));
                 return Ok(());
             }
             self.show_classes(false)?;

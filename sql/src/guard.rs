@@ -56,7 +56,6 @@ pub(crate) struct Facts {
     pub(crate) queries: usize,
     /// The table of a class that it writes to.
     pub(crate) target: Option<String>,
-    pub(crate) updated_columns: Vec<String>,
     /// It reads `sqlite_master` or runs a pragma.
     pub(crate) describes: bool,
     /// It uses a temporary table or view.
@@ -174,13 +173,9 @@ impl Facts {
                     self.reads.push((table_name.to_owned(), column_name.to_owned()));
                 }
             }
-            AuthAction::Insert { table_name } | AuthAction::Delete { table_name } => {
-                self.note_write(table_name, is_temporary);
-            }
-            AuthAction::Update { table_name, column_name } => {
-                self.note_write(table_name, is_temporary);
-                self.updated_columns.push(column_name.to_owned());
-            }
+            AuthAction::Insert { table_name }
+            | AuthAction::Update { table_name, .. }
+            | AuthAction::Delete { table_name } => self.note_write(table_name, is_temporary),
             AuthAction::Pragma { pragma_name, pragma_value } => {
                 let name = pragma_name.to_lowercase();
                 let is_read = pragma_value.is_none() && READABLE.contains(&name.as_str());

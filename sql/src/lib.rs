@@ -27,9 +27,9 @@
 //! 2. `typing` edits the statement on that tree, so that decimals stay exact and a value that is
 //!    compared with a column is converted as a write would. `rewrite` adds edits that give the same
 //!    rows sooner. SQLite compiles the edited text, and the session keeps the result in its cache.
-//! 3. `session::run` runs it in a transaction of the engine. SQLite calls back through `vtab`:
-//!    `walk` reads, and `write` writes. `direct` runs the plainest statements on one table without
-//!    SQLite.
+//! 3. `session::run` runs it in a transaction of the engine. SQLite reads through `vtab` and
+//!    `walk`. `direct` finds the rows of the plainest statements without SQLite. The rows of a
+//!    write come from there or from `feed`, a query of SQLite, and `write` writes them.
 //! 4. `session::transaction` commits. SQLite never commits anything of the engine's.
 //!
 //! Introspection and DDL go through `session::schema`, which has a second SQLite connection with an
@@ -48,9 +48,11 @@ mod account;
 mod addresses;
 mod allowance;
 mod apply;
+mod batch;
 mod bounds;
 mod calendar;
 mod casefold;
+mod connection_cell;
 mod context;
 mod convert;
 mod decimal;
@@ -58,6 +60,7 @@ mod declared;
 mod direct;
 mod edit;
 mod error;
+mod feed;
 mod file;
 mod filter;
 mod functions;
@@ -67,6 +70,7 @@ mod interrupt;
 mod matching;
 mod memory;
 mod numeric;
+mod packed;
 mod plan;
 mod rewrite;
 mod rowid;
@@ -91,7 +95,9 @@ pub use allowance::Allowance;
 #[doc(hidden)]
 pub use apply::{Planned, Records, SchemaApply, plan_schema};
 #[doc(hidden)]
-pub use context::Own;
+pub use batch::Batch;
+#[doc(hidden)]
+pub use connection_cell::ConnectionCell;
 #[doc(hidden)]
 pub use convert::{boolean_word, declared_text_type, declared_type};
 pub use convert::{to_sql, to_value};
@@ -102,7 +108,7 @@ pub use interrupt::InterruptHandle;
 #[doc(hidden)]
 pub use numeric::expect_exact;
 #[doc(hidden)]
-pub use series::{Series, Values};
+pub use series::{Cell, Series, Values};
 pub use session::Session;
 pub use session::compile::prepare::{Description, StatementKind};
 #[doc(hidden)]
@@ -112,7 +118,7 @@ pub use session::freshness::FRESHNESS_WORDS;
 #[doc(hidden)]
 pub use session::run::deferred::{Completed, Deferred, Incomplete, Unconfirmed};
 #[doc(hidden)]
-pub use session::run::driver::Batch;
+pub use session::run::driver::{Call, Ran};
 pub use session::run::rowid::AwaitedRow;
 pub use session::run::rows::{Row, Rows};
 pub use syntax::{is_complete, quote_name, split};

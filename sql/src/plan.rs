@@ -124,6 +124,8 @@ pub(crate) struct Request {
     pub(crate) has_join: bool,
     /// The statement has an `OR`, for whose arms SQLite may weigh plans of their own.
     pub(crate) has_or: bool,
+    /// Nobody can tell in which order the rows come, so a scan may take them by their places.
+    pub(crate) takes_any_order: bool,
     /// One row is enough of all that are equal in these columns.
     pub(crate) distinct_columns: Option<Vec<usize>>,
 }
@@ -296,7 +298,7 @@ fn without_index(table: &Table, request: &Request, estimator: &Estimator<'_>) ->
                 && estimator.has_large_groups(request.order.iter().map(|it| it.0)));
     // Programs for SQLite count on the order of an INTEGER PRIMARY KEY, even without ORDER BY.
     let access = match (table.numbered(), table.primary) {
-        _ if is_grouped && request.is_plain_grouping => Access::Scan,
+        _ if request.takes_any_order || is_grouped && request.is_plain_grouping => Access::Scan,
         (Some(_), Some(index)) => Access::Index(IndexAccess {
             index,
             equal: Vec::new(),

@@ -6,6 +6,7 @@
 use std::cell::{Cell, RefCell};
 use std::sync::{OnceLock, Weak};
 
+use quorate::schema::ClassId;
 use quorate::{Committed, Handle};
 
 use crate::Error;
@@ -30,7 +31,11 @@ pub(crate) struct Rowids {
     pub(crate) touched: RefCell<Vec<Handle>>,
     pub(crate) notes_touched: Cell<bool>,
     /// The class that the statement has emptied. Only its new records are in `touched`.
-    pub(crate) emptied: Cell<Option<quorate::schema::ClassId>>,
+    pub(crate) emptied: Cell<Option<ClassId>>,
+    /// The running statement has set `last`.
+    pub(crate) is_last_new: Cell<bool>,
+    /// The classes with an autoid into which SQL has inserted in the open transaction.
+    pub(crate) with_new_rows: RefCell<Vec<ClassId>>,
 }
 
 impl Rowids {
@@ -41,6 +46,18 @@ impl Rowids {
         }
     }
 
+    #[inline]
+    pub(crate) fn note_insert(&self, row: LastRow) {
+        self.last.set(row);
+        self.is_last_new.set(true);
+    }
+
+    /// The statement was undone.
+    pub(crate) fn restore(&self, last: LastRow) {
+        self.last.set(last);
+        self.is_last_new.set(false);
+    }
+
     /// The transaction has ended: with this commit, or without one.
     pub(crate) fn settle(&self, committed: Option<&Committed>) {
         let lasting = |handle| {
@@ -49,6 +66,10 @@ impl Rowids {
         };
         if let LastRow::Awaited(handle) = self.last.get() {
             self.last.set(lasting(handle).map_or(LastRow::None, LastRow::Known));
+        }
+        self.with_new_rows.borrow_mut().clear();
+        if self.awaited.borrow().is_empty() {
+            return;
         }
         for (handle, slot) in self.awaited.take() {
             if let (Some(slot), Some(rowid)) = (slot.upgrade(), lasting(handle)) {

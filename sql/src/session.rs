@@ -16,11 +16,12 @@ use std::sync::Arc;
 
 use quorate::forks::floats::with_standard_floats;
 use quorate::schema::compare_decimals;
-use quorate::{Access, Connection, Database, Freshness, Index, Isolation};
+use quorate::{Access, Database, Freshness, Index, Isolation};
 use rusqlite::functions::FunctionFlags;
 
+use crate::batch::Batch;
 use crate::context::functions::add_session_functions;
-use crate::context::{Context, Counter, Counters};
+use crate::context::{Context, Counter, Counters, Open};
 use crate::direct::Running;
 use crate::error::engine;
 use crate::guard::Guarded;
@@ -29,7 +30,6 @@ use crate::session::run::attempts::Attempts;
 use crate::session::transaction::Explicit;
 use crate::tables::Tables;
 use crate::typing::Slot;
-use crate::value::OwnedRow;
 use crate::{
     Description, Error, ErrorKind, InterruptHandle, Params, Rows, SqlValue, StatementKind,
     TableInfo, memory, split, sqlite, vtab,
@@ -48,8 +48,10 @@ pub struct Session {
     pub(crate) main: Guarded,
     pub(crate) context: Rc<Context>,
     pub(crate) tables: Tables,
-    /// None while a transaction has it.
-    pub(crate) connection: Option<Connection>,
+    /// The session's connection, unless the context has it with a transaction.
+    pub(crate) idle: Option<Rc<Open>>,
+    /// The rows of the last statement, unless they are streamed.
+    pub(crate) rows: Batch,
     pub(crate) database: Database,
     pub(crate) explicit: Option<Explicit>,
     /// None until the program chooses.
@@ -71,12 +73,14 @@ pub struct Session {
     pub(crate) leaves_wait_to_driver: bool,
     /// SQLite's `BEGIN` and `COMMIT`, once they were used.
     pub(crate) brackets: [Option<sqlite::Statement>; 2],
+    /// The driver knows that a small commit waits for no disk and no other process.
+    pub(crate) has_quick_commits: bool,
     pub(crate) commit_check: Option<crate::interrupt::Check>,
     warning_handler: Box<dyn FnMut(&str) + Send>,
 }
 
-/// The rows of a statement that is complete, and how many rows it has changed.
-pub(crate) type Done = (Vec<OwnedRow>, Option<u64>);
+/// How many rows a statement has changed; none unless it is an INSERT, UPDATE or DELETE.
+pub(crate) type Done = Option<u64>;
 
 impl Session {
     /// Opens a session. Never blocks.
@@ -109,7 +113,8 @@ impl Session {
             main,
             context,
             tables: Tables::default(),
-            connection: Some(database.connect_internal().map_err(engine)?),
+            idle: Some(Open::new(database.connect_internal().map_err(engine)?)),
+            rows: Batch::default(),
             database: database.clone(),
             explicit: None,
             isolation: None,
@@ -123,6 +128,7 @@ impl Session {
             has_warned: false,
             leaves_wait_to_driver: false,
             brackets: [None, None],
+            has_quick_commits: false,
             commit_check: None,
             warning_handler: Box::new(|warning| tracing::warn!("{warning}")),
         })
@@ -140,14 +146,10 @@ impl Session {
         sql: &str,
         params: impl Into<Params<'p>>,
     ) -> Result<Rows<'_>, Error> {
-        self.answer(sql, params.into(), false)
-    }
-
-    /// As [`Session::query`], for a driver that has waited for the session's freshness itself.
-    #[doc(hidden)]
-    #[inline]
-    pub fn query_confirmed(&mut self, sql: &str, params: Params<'_>) -> Result<Rows<'_>, Error> {
-        self.answer(sql, params, true)
+        let params = params.into();
+        let changed_rows = with_standard_floats(|| self.run(sql, params, false))
+            .inspect_err(|_| self.context.pause())?;
+        Ok(Rows::new(self, changed_rows))
     }
 
     /// Runs one statement to its end, and gives the number of rows that it has changed. Errors as
@@ -243,42 +245,25 @@ impl Session {
         }
     }
 
-    #[inline]
-    fn answer(
-        &mut self,
-        sql: &str,
-        params: Params<'_>,
-        is_confirmed: bool,
-    ) -> Result<Rows<'_>, Error> {
-        let (rows, changed_rows) = with_standard_floats(|| self.run(sql, params, is_confirmed))
-            .inspect_err(|_| self.context.pause())?;
-        let mut rows = Rows::new(self, rows, changed_rows);
-        rows.is_at_start = true;
-        Ok(rows)
-    }
-
+    /// The way of every statement. It leaves its rows in `self.rows`, or a query that streams them.
+    /// `is_confirmed` says that the caller has waited for the session's freshness.
     fn run(&mut self, sql: &str, params: Params<'_>, is_confirmed: bool) -> Result<Done, Error> {
         self.finish();
         self.context.interrupt.clear();
+        self.context.rowids.is_last_new.set(false);
         // A caller may have caught a panic of the statement before, whose writes must not commit.
         self.leave();
         let mut attempts = Attempts::default();
         attempts.is_confirmed = is_confirmed;
         loop {
+            self.rows.clear();
             let values = self.bind(sql, params)?;
             if !self.await_freshness(&mut attempts)? {
                 continue;
             }
-            let access = match &self.cache.current().action {
-                Action::Read(_) | Action::Temporary { .. } => Some(Access::ReadOnly),
-                Action::Change(_) => {
-                    self.context.expect_writer()?;
-                    Some(Access::ReadWrite)
-                }
-                _ => None,
-            };
-            let (writes, begins) =
-                (access == Some(Access::ReadWrite), self.context.open.borrow().is_none());
+            let access = self.access_of_current()?;
+            let writes = access == Some(Access::ReadWrite);
+            let begins = self.context.open.borrow().is_none();
             if let Some(access) = access.filter(|_| begins) {
                 let isolation = self.isolation_for(writes, &attempts);
                 if !self.enter(access, isolation, &mut attempts)? {
@@ -291,16 +276,32 @@ impl Session {
             }
             let is_single = self.explicit.is_none();
             let may_be_stale = begins && !attempts.is_fresh && self.may_miss_commits();
-            let mut result =
-                self.change(&values, may_be_stale).map_err(|error| self.follow_sqlite(error));
+            let mut result = self.change(&values, may_be_stale);
             attempts.is_fresh |= matches!(result, Ok(None));
             if is_single {
                 result = self.judge(result, &mut attempts);
             }
-            if let Some(done) = result? {
-                return Ok(done);
+            if let Some(changed_rows) = result? {
+                return Ok(Some(changed_rows));
             }
         }
+    }
+
+    /// The transaction that the current statement needs, if it needs one.
+    #[inline]
+    fn access_of_current(&self) -> Result<Option<Access>, Error> {
+        Ok(match &self.cache.current().action {
+            Action::Read(_) | Action::Temporary { .. } => Some(Access::ReadOnly),
+            Action::Change(_) => {
+                self.context.expect_writer()?;
+                // A write that finds nothing must catch up with the cluster.
+                if self.may_lag {
+                    self.context.interrupt.begin_long_work()?;
+                }
+                Some(Access::ReadWrite)
+            }
+            _ => None,
+        })
     }
 
     /// Makes the statement the current one, and gives the values of its parameters in order.
@@ -344,47 +345,58 @@ impl Session {
         self.context.ignores_autoids.set(prepared.ignores_autoids);
     }
 
+    /// Runs a statement that writes to no class.
     #[inline]
     fn act(&mut self, sql: &str, values: &[SqlValue<'_>]) -> Result<Done, Error> {
-        if !matches!(self.cache.current().action, Action::Control(_)) {
-            self.note_read();
-            if let Some(rows) = self.read_directly(values) {
-                self.leave();
-                return Ok((rows, None));
-            }
-            self.running = self.start_directly(values);
-            if self.running.is_some() {
-                self.is_streaming = true;
-                return Ok((Vec::new(), None));
-            }
-            self.join_sqlite()?;
+        if let Action::Control(control) = &self.cache.current().action {
+            let control = control.clone();
+            return self.control(control).map(|()| None);
         }
+        self.note_read();
+        if let Some(direct) = &self.cache.current().kept.direct {
+            if let Some(query) = direct.search() {
+                self.running = Running::start(query, &self.context, values);
+                if self.running.is_some() {
+                    self.is_streaming = true;
+                    return Ok(None);
+                }
+            } else if let Some(read) = direct.read(&self.context, values, &mut self.rows) {
+                self.leave();
+                return read.map(|()| None);
+            }
+        }
+        self.act_by_sqlite(sql, values)
+    }
+
+    fn act_by_sqlite(&mut self, sql: &str, values: &[SqlValue<'_>]) -> Result<Done, Error> {
+        // One step of SQLite's machine can take any time.
+        self.context.interrupt.begin_long_work()?;
+        self.join_sqlite()?;
         let result = match &mut self.cache.current_mut().action {
             Action::Read(statement) | Action::Describe(statement) => {
                 self.is_streaming = true;
                 statement.bind_all(values).inspect_err(|_| self.finish())
             }
-            Action::Change(_) => unreachable!("the caller has looked at the action"),
+            Action::Change(_) | Action::Control(_) => {
+                unreachable!("the caller has looked at the action")
+            }
             Action::Temporary { .. } => {
                 return self.write_temporary(values).map_err(|error| self.follow_sqlite(error));
             }
-            Action::Control(control) => {
-                let control = control.clone();
-                self.control(control)
-            }
             Action::Define => self.define(sql, values).map(|()| {
                 // It may have run other statements, and the rows are those of the current one.
+                self.rows.clear();
                 if !self.cache.select("") {
                     self.cache.insert("", Prepared::new(StatementKind::Query, Action::Nothing));
                 }
             }),
             Action::Pragma(pragma) => {
                 let pragma = *pragma;
-                return self.pragma(pragma);
+                self.pragma(pragma)
             }
             Action::Nothing => Ok(()),
         };
-        result.map(|()| (Vec::new(), None))
+        result.map(|()| None)
     }
 
     /// Makes the statement the current one of the cache.
@@ -414,6 +426,7 @@ impl Session {
         sql: &str,
         decimals: &[usize],
     ) -> Result<(), Error> {
+        self.context.interrupt.begin_long_work()?;
         let _meter = self.context.meter_text(sql)?;
         let compiled = match self.compile(sql, decimals) {
             // Another node may have acknowledged the table or column that is missing here.
@@ -506,10 +519,13 @@ impl Session {
         if !matches!(stepped, Ok(true)) {
             self.finish();
         }
-        stepped.map_err(|error| {
-            let error = self.context.failure.take().unwrap_or(error);
-            self.follow_sqlite(error)
-        })
+        stepped.map_err(|error| self.error_of_query(error))
+    }
+
+    #[cold]
+    pub(crate) fn error_of_query(&mut self, error: Error) -> Error {
+        let error = self.context.failure.take().unwrap_or(error);
+        self.follow_sqlite(error)
     }
 
     /// Ends the query whose rows are streamed, if there is one.

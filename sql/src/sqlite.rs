@@ -233,11 +233,17 @@ impl Statement {
     /// A value of the current row; NULL if there is no such row or column.
     #[inline]
     pub(crate) fn value(&self, column: usize) -> SqlValue<'_> {
+        self.argument(column).value()
+    }
+
+    /// The same as SQLite has it.
+    #[inline]
+    pub(crate) fn argument(&self, column: usize) -> Argument<'_> {
         // SAFETY: the statement is valid, and SQLite gives a NULL value for a wrong column. The
         // value lasts until `step` or `reset`, which the borrow rules out. The connection has no
         // mutex, so its unprotected values are as good as protected ones.
         let raw = unsafe { ffi::sqlite3_column_value(self.raw.as_ptr(), column as c_int) };
-        Argument(raw, PhantomData).value()
+        Argument(raw, PhantomData)
     }
 
     pub(crate) fn is_read_only(&self) -> bool {
@@ -327,12 +333,6 @@ impl<'a> Argument<'a> {
     /// True for text that is not UTF-8, which a cast of a blob can make.
     pub(crate) fn is_broken_text(self) -> bool {
         matches!(self.value(), SqlValue::Text(Cow::Owned(_)))
-    }
-
-    /// True for a column that an UPDATE does not set.
-    pub(crate) fn is_unchanged(self) -> bool {
-        // SAFETY: the value is valid.
-        unsafe { ffi::sqlite3_value_nochange(self.0) != 0 }
     }
 
     /// The mark that the maker of the value has given it, or 0.

@@ -137,7 +137,8 @@ pub(crate) struct Table {
     pub(crate) visible: usize,
     /// The hidden column behind `columns`, with the reference to the row.
     pub(crate) reference_name: String,
-    /// The last hidden column. A condition on it selects the rows that a statement has written.
+    /// The last hidden column. A condition on it selects the rows that a statement has written. In
+    /// any other row it has the row's [identity](crate::write::identity).
     pub(crate) written_name: String,
     pub(crate) indexes: Vec<TableIndex>,
     pub(crate) primary: Option<usize>,
@@ -429,6 +430,12 @@ impl Table {
         let column = self.row_key?;
         let has_it = |index: &TableIndex| matches!(index.parts[..], [(only, _)] if only == column);
         self.indexes.iter().find(|index| index.can_be_constraint() && has_it(index))
+    }
+
+    /// True if an index has the field of this column, or a part of it.
+    pub(crate) fn is_indexed(&self, column: usize) -> bool {
+        let mut parts = self.indexes.iter().flat_map(|index| &index.key);
+        parts.any(|part| self.columns[part.0].field() == self.columns[column].field())
     }
 
     /// True if a new row that has NULL in this column gets a number there.

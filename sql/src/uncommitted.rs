@@ -2,12 +2,9 @@
 
 use quorate::CommitError;
 
+use crate::Error;
 use crate::error::engine;
-use crate::memory::{Meter, WRITE_SET_BYTES, WRITTEN_ROW_BYTES, length};
-use crate::sqlite::Argument;
-use crate::syntax::OnViolation;
-use crate::write::{Target, Writing};
-use crate::{Error, SqlValue};
+use crate::memory::{Meter, WRITE_SET_BYTES};
 
 /// A write set has the class and the length of each new record.
 const INSERT_HEAD_BYTES: u64 = 8;
@@ -18,9 +15,7 @@ pub(crate) struct Uncommitted {
     pub(crate) meter: Meter,
     /// The bytes and the records of the transaction before the running statement.
     before: (u64, usize),
-    /// The rows that the running statement has changed or proposed, at the last look.
-    progress: u64,
-    /// The rows that it was charged for.
+    /// The rows that the running statement was charged for.
     rows: u64,
     /// Its new records take at least this much of the write set.
     inserted_bytes: u64,
@@ -41,7 +36,8 @@ impl Uncommitted {
     #[inline]
     pub(crate) fn begin_statement(&mut self, records: usize) {
         self.before = (self.meter.bytes, records);
-        (self.progress, self.rows, self.inserted_bytes) = (0, 0, 0);
+        self.rows = 0;
+        self.inserted_bytes = 0;
     }
 
     /// Keeps the bytes of the records that are new to the transaction: a row that is written again
@@ -54,38 +50,27 @@ impl Uncommitted {
         }
     }
 
-    /// Counts a row that SQLite has given to a table, with the arguments of that call.
+    /// Counts a row before it is written.
     #[inline]
-    pub(crate) fn count(
-        &mut self,
-        target: Target<'_>,
-        writing: &Writing,
-        arguments: &[Argument<'_>],
-    ) -> Result<(), Error> {
-        let progress = writing.changed_rows + writing.proposed.as_ref().map_or(0, Vec::len) as u64;
-        let is_ignoring = writing.on_violation == OnViolation::Ignore;
-        if std::mem::replace(&mut self.progress, progress) == progress && is_ignoring {
+    pub(crate) fn charge(&mut self, bytes: u64) -> Result<(), Error> {
+        self.rows += 1;
+        self.meter.add(bytes)
+    }
+
+    /// Takes the last charge back, since its row was left out.
+    pub(crate) fn refund(&mut self, bytes: u64) {
+        self.rows -= 1;
+        self.meter.lower_to(self.meter.bytes - bytes);
+    }
+
+    /// Ends a statement whose new records are already more than a commit can hold.
+    #[inline]
+    pub(crate) fn count_inserted(&mut self, stored_bytes: u64) -> Result<(), Error> {
+        self.inserted_bytes += INSERT_HEAD_BYTES + stored_bytes;
+        if self.inserted_bytes <= WRITE_SET_BYTES {
             return Ok(());
         }
-        let (table, mut bytes, mut stored) = (target.table, 0, INSERT_HEAD_BYTES);
-        for (argument, column) in arguments.iter().skip(2).zip(&table.columns[..table.visible]) {
-            let value = argument.value();
-            bytes += size_of::<SqlValue<'_>>() as u64 + length(&value);
-            // The text of a date or of JSON is longer than the value that is stored.
-            if column.is_text() || matches!(value, SqlValue::Blob(_)) {
-                stored += length(&value);
-            }
-        }
-        let is_insert = arguments.len() > 1 && arguments[0].value() == SqlValue::Null;
-        if is_insert && writing.proposed.is_none() && writing.on_violation != OnViolation::Replace {
-            self.inserted_bytes += stored;
-        }
-        if self.inserted_bytes > WRITE_SET_BYTES {
-            let (bytes, limit_bytes) = (self.inserted_bytes, WRITE_SET_BYTES);
-            return Err(engine(CommitError::TooLarge { bytes, limit_bytes }));
-        }
-        self.rows += 1;
-        let copies = 1 + u64::from(writing.written.is_some());
-        self.meter.add(copies * (WRITTEN_ROW_BYTES + bytes))
+        let bytes = self.inserted_bytes;
+        Err(engine(CommitError::TooLarge { bytes, limit_bytes: WRITE_SET_BYTES }))
     }
 }

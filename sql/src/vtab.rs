@@ -30,7 +30,7 @@ use crate::tables::matcher::Matcher;
 use crate::tables::spot::Form;
 use crate::tables::{Table, Tables};
 use crate::walk::{Cursor, Search, Walk};
-use crate::write::{self, Target};
+use crate::write;
 use crate::{Error, ErrorKind, SqlValue, hidden, matching};
 
 #[derive(Clone)]
@@ -385,6 +385,7 @@ unsafe fn request(info: *mut ffi::sqlite3_index_info, binding: &Binding) -> Requ
         may_stop_early: planning.may_stop_early(&binding.table, &terms),
         has_join: planning.has_join,
         has_or: planning.has_or,
+        takes_any_order: planning.takes_any_order,
         distinct_columns: may_skip.then(|| (0..63).filter(|at| used >> at & 1 == 1).collect()),
         conditions,
         awaited: awaited.map(|it| column(it.iColumn, Some(Operator::Equal))).collect(),
@@ -506,12 +507,8 @@ unsafe extern "C" fn column(
     result: *mut ffi::sqlite3_context,
     column: c_int,
 ) -> c_int {
-    // SAFETY: `open` made the cursor, and `result` is that of this call.
-    let (VirtualCursor { binding, cursor, .. }, is_unchanged) =
-        unsafe { (&*cursor.cast::<VirtualCursor>(), ffi::sqlite3_vtab_nochange(result) != 0) };
-    if is_unchanged {
-        return ffi::SQLITE_OK;
-    }
+    // SAFETY: `open` made the cursor.
+    let VirtualCursor { binding, cursor, .. } = unsafe { &*cursor.cast::<VirtualCursor>() };
     // SAFETY: `result` is that of this call.
     let in_place = || unsafe { give_in_place(binding, cursor, result, column as usize) };
     match catch_unwind(AssertUnwindSafe(in_place)) {
@@ -533,7 +530,16 @@ unsafe fn give_in_place(
     result: *mut ffi::sqlite3_context,
     column: usize,
 ) -> Option<()> {
-    let column = binding.table.columns.get(column)?;
+    let table = &*binding.table;
+    if column == table.columns.len() + 1 && table.nearest.is_none() {
+        let handle = cursor.with_dependent(|_, walk| walk.record().and(walk.handle()))?;
+        let bytes = write::identity(handle);
+        let (start, copy) = (bytes.as_ptr().cast(), ffi::SQLITE_TRANSIENT());
+        // SAFETY: the caller's promise. SQLite copies the bytes, and is told their number.
+        unsafe { ffi::sqlite3_result_blob(result, start, bytes.len() as c_int, copy) };
+        return Some(());
+    }
+    let column = table.columns.get(column)?;
     let spot = column.given_spot.as_ref()?;
     let key = cursor.with_dependent(|_, walk| Some(spot.read(walk.record()?)))?;
     // SAFETY: the caller's promise. SQLite copies the bytes, of which there are as many as told.
@@ -662,38 +668,22 @@ unsafe extern "C" fn rowid(cursor: *mut ffi::sqlite3_vtab_cursor, out: *mut i64)
     let (VirtualCursor { binding, cursor, .. }, out) =
         unsafe { (&*cursor.cast::<VirtualCursor>(), &mut *out) };
     binding.run(|| {
-        let Binding { context, table } = binding;
+        let table = &binding.table;
         let Some(handle) = cursor.with_dependent(|_, walk| walk.handle()) else { return Ok(()) };
         let key = table.row_key.map(|key| binding.column(cursor, key)).transpose()?;
         *out = write::rowid(handle, key);
-        if let Some(writing) = &mut *context.writing.borrow_mut() {
-            writing.handles.insert((table.class, *out), handle);
-        }
         Ok(())
     })
 }
 
+/// SQLite checks and explains a write only if its table has this callback. No such statement runs.
 unsafe extern "C" fn update(
     table: *mut ffi::sqlite3_vtab,
-    count: c_int,
-    arguments: *mut *mut ffi::sqlite3_value,
+    _count: c_int,
+    _arguments: *mut *mut ffi::sqlite3_value,
     _rowid: *mut i64,
 ) -> c_int {
-    // SAFETY: `connect` made the table. An argument points to a value, valid during this call.
-    let (binding, arguments) = unsafe {
-        (&(*table.cast::<VirtualTable>()).binding, items(arguments.cast::<Argument<'_>>(), count))
-    };
-    binding.run(|| {
-        let Binding { context, table } = binding;
-        let (open, mut writing) = (context.use_open()?, context.writing.borrow_mut());
-        let unplanned = || Error::refused("only INSERT, UPDATE and DELETE write to a table");
-        let writing = writing.as_mut().ok_or_else(unplanned)?;
-        let target = Target { table, transaction: open.transaction(), rowids: &context.rowids };
-        match (arguments[0].value(), arguments.get(2..)) {
-            (SqlValue::Integer(rowid), None) => writing.delete(target, rowid),
-            (SqlValue::Integer(rowid), Some(row)) => writing.update(target, rowid, row),
-            (_, row) => writing.insert(target, row.unwrap_or_default()),
-        }?;
-        context.uncommitted.borrow_mut().count(target, writing, arguments)
-    })
+    // SAFETY: `connect` made the table.
+    let binding = unsafe { &(*table.cast::<VirtualTable>()).binding };
+    binding.run(|| Err(Error::refused("only INSERT, UPDATE and DELETE write to a table")))
 }

@@ -26,6 +26,7 @@ use crate::bounds::{self, Equal, Span};
 use crate::context::{Context, Open};
 use crate::convert::{parse_reference, reference_text};
 use crate::filter::Check;
+use crate::interrupt::BUDGET_ROWS;
 use crate::sqlite::Argument;
 use crate::tables::keys::{put_column, read};
 use crate::tables::{Table, TableColumn};
@@ -60,7 +61,7 @@ pub(crate) trait Steps<'t>: Iterator<Item = Found<'t>> {
                 break;
             }
             *skipped += 1;
-            if skipped.is_multiple_of(ROWS_PER_LOOK) {
+            if skipped.is_multiple_of(BUDGET_ROWS) {
                 return false;
             }
         }
@@ -69,9 +70,6 @@ pub(crate) trait Steps<'t>: Iterator<Item = Found<'t>> {
 }
 
 impl<'t, I: Iterator<Item = Found<'t>>> Steps<'t> for I {}
-
-/// The skipped rows between two looks for an interrupt.
-const ROWS_PER_LOOK: usize = 1024;
 
 self_cell!(
     /// A walk with the transaction that it borrows.
@@ -400,7 +398,8 @@ impl<'t> Search<'_, 't> {
             }
         }
         if self.plan.is_distinct {
-            return self.distinct(access, &selection.prefix, selection.span).map(Hits::Many);
+            let rows = self.reading().distinct(access, &selection.prefix, selection.span);
+            return rows.map(Hits::Many);
         }
         self.reading().select(access, &mut selection, self.is_ordered.then_some(self.plan))
     }

@@ -1,59 +1,71 @@
-//! Writing single rows to a class, with SQL's rules for omitted columns and violated constraints.
+//! The actions of a statement that writes: insert, upsert, update and delete, with SQL's rules for
+//! omitted columns and violated constraints.
+//!
+//! Every row of a class that SQL writes goes through here. Its source is [`crate::direct`], or a
+//! query of SQLite.
 
-use std::collections::{BTreeMap, HashMap};
-use std::hash::BuildHasherDefault;
-use std::rc::Rc;
+mod target;
 
-use quorate::schema::{ClassId, ValueError};
-use quorate::{Handle, MultiplyHasher, Transaction, Value};
+use std::collections::BTreeMap;
+
+use quorate::schema::{FieldId, Type};
+use quorate::{Handle, Savepoint, Value};
 use smallvec::SmallVec;
 
-use crate::convert::{integer, misfit};
-use crate::rowid::{LastRow, Rowids};
-use crate::sqlite::Argument;
+use crate::convert::misfit;
+use crate::interrupt::Interrupt;
+use crate::memory::{WRITTEN_ROW_BYTES, length};
+use crate::rowid::{LastRow, unless_refused};
 use crate::syntax::OnViolation;
-use crate::tables::{Table, TableIndex};
+use crate::tables::Table;
+use crate::uncommitted::Uncommitted;
 use crate::{Error, ErrorKind, SqlValue};
+pub(crate) use target::Target;
 
 /// A row that a statement has written or deleted, with a value for each field of its class.
 pub(crate) type Written = (Handle, Vec<Value>);
 
-/// A row with the new values of some fields, by their positions.
-type Blocked = (Handle, Vec<(usize, Value)>);
+/// The new values of some fields.
+type Changes = SmallVec<[(FieldId, Value); 4]>;
 
-/// A column that an UPDATE sets, with its value or the reason why it cannot take that.
-type Assignment = (usize, Result<Value, Error>);
+/// A row that is not inserted yet.
+#[derive(Default)]
+pub(crate) struct NewRow {
+    /// One for each field of the class.
+    pub(crate) values: SmallVec<[Value; 8]>,
+    /// The length of the texts and blobs that it was given, and of those that are stored as such.
+    pub(crate) given_bytes: u64,
+    stored_bytes: u64,
+}
 
 /// The state of the statement that writes.
-#[derive(Default)]
-pub(crate) struct Writing {
+pub(crate) struct Writing<'a> {
+    pub(crate) target: Target<'a>,
+    pub(crate) interrupt: &'a Interrupt,
+    uncommitted: &'a mut Uncommitted,
+    /// In the update of an upsert it is always `Abort`.
     pub(crate) on_violation: OnViolation,
-    /// For each column, true if the INSERT leaves it out. SQLite gives NULL for those.
-    pub(crate) omitted: Option<Rc<[bool]>>,
-    /// The records behind the rowids that SQLite was given.
-    pub(crate) handles: HashMap<(ClassId, i64), Handle, BuildHasherDefault<MultiplyHasher>>,
-    /// The rows that an UPSERT inserts, which wait here until SQLite has made all of them.
-    pub(crate) proposed: Option<Vec<Vec<Value>>>,
-    /// The last assignments to each rowid in an `UPDATE ... FROM`. SQLite updates a row of its own
-    /// tables once, and a row of a virtual table once for each match.
-    pub(crate) joined: Option<BTreeMap<i64, Vec<Assignment>>>,
-    /// The rows for `RETURNING`, if the statement has that.
-    pub(crate) written: Option<Vec<Written>>,
+    /// The transaction goes on after a failure, so the statement must be able to undo its writes.
+    pub(crate) is_inside: bool,
+    pub(crate) savepoint: Option<Savepoint>,
     pub(crate) changed_rows: u64,
+    /// Set if the statement has `RETURNING`.
+    pub(crate) returning: Option<Returning<'a>>,
     /// The updates whose unique keys another row had, which the statement may still move away. None
-    /// if the statement has its own rule for such a row.
-    pub(crate) blocked: Option<Vec<Blocked>>,
+    /// if the statement has its own rule for such a row, or only one row.
+    pub(crate) blocked: Option<Vec<(Handle, Changes)>>,
     /// The text that release 0.2 stored for a decimal parameter, by the digits that are stored now.
-    pub(crate) spellings: HashMap<String, String>,
+    pub(crate) spellings: BTreeMap<String, String>,
     pub(crate) warning: Option<String>,
 }
 
-/// The table that a statement writes to.
-#[derive(Clone, Copy)]
-pub(crate) struct Target<'a> {
-    pub(crate) table: &'a Table,
-    pub(crate) transaction: &'a Transaction<'a>,
-    pub(crate) rowids: &'a Rowids,
+/// Copies of the written rows.
+pub(crate) struct Returning<'a> {
+    pub(crate) rows: Vec<Written>,
+    /// The only columns that are needed, if they are known.
+    pub(crate) columns: Option<&'a [usize]>,
+    /// A new row that is deleted must take its autoid first.
+    pub(crate) needs_autoids: bool,
 }
 
 /// The rowid of a record whose column [`Table::row_key`] has this value.
@@ -67,124 +79,239 @@ pub(crate) fn rowid(handle: Handle, key: Option<SqlValue<'_>>) -> i64 {
     }
 }
 
-impl Writing {
-    pub(crate) fn insert(&mut self, target: Target<'_>, row: &[Argument<'_>]) -> Result<(), Error> {
-        let table = target.table;
-        let mut values = vec![Value::Null; table.class().fields.len()];
-        for (at, argument) in row[..table.visible].iter().enumerate() {
-            let (column, field) = (&table.columns[at], table.field(at));
-            let is_omitted = self.omitted.as_ref().is_some_and(|omitted| omitted[at]);
-            let value = match is_omitted && table.has_default(at) {
-                true => table.dictionary.initial_value(field),
-                false => value_of(table, at, *argument)?,
-            };
-            let is_filled_later = value.is_null() && table.is_filled_later(at);
-            let value =
-                if is_filled_later { Some(value) } else { self.not_null(table, at, value)? };
-            let Some(value) = value else { return Ok(()) };
-            values[column.field()] = value;
+/// The value of a row's last hidden column, by which a query of SQLite names a row to write.
+#[inline]
+pub(crate) fn identity(handle: Handle) -> [u8; 16] {
+    (u128::from(handle.creation) << 64 | u128::from(handle.id)).to_le_bytes()
+}
+
+/// The reverse of [`identity`].
+#[inline]
+pub(crate) fn handle_of(table: &Table, identity: &[u8]) -> Option<Handle> {
+    let number = u128::from_le_bytes(identity.try_into().ok()?);
+    Some(Handle { class: table.class, id: number as u64, creation: (number >> 64) as u64 })
+}
+
+impl<'a> Writing<'a> {
+    #[inline]
+    pub(crate) fn new(
+        target: Target<'a>,
+        interrupt: &'a Interrupt,
+        uncommitted: &'a mut Uncommitted,
+        on_violation: OnViolation,
+    ) -> Writing<'a> {
+        Writing {
+            target,
+            interrupt,
+            uncommitted,
+            on_violation,
+            is_inside: false,
+            savepoint: None,
+            changed_rows: 0,
+            returning: None,
+            blocked: None,
+            spellings: BTreeMap::new(),
+            warning: None,
         }
-        match &mut self.proposed {
-            Some(proposed) => proposed.push(values),
-            None => self.insert_row(target, values)?,
+    }
+
+    /// Comes before a write that something may follow which can fail. One write alone is atomic.
+    #[inline]
+    pub(crate) fn set_savepoint(&mut self) {
+        if self.is_inside && self.savepoint.is_none() {
+            self.savepoint = Some(self.target.transaction.savepoint());
+        }
+    }
+
+    /// Keeps only the memory of the records that are new to the transaction.
+    #[inline]
+    pub(crate) fn end_statement(&mut self) {
+        self.uncommitted.end_statement(self.target.transaction.writes());
+    }
+
+    /// Comes before the updates of several rows, which may exchange their unique keys.
+    pub(crate) fn allow_exchanges(&mut self) {
+        self.blocked = (self.on_violation == OnViolation::Abort).then(Vec::new);
+    }
+
+    /// Fills a row. `given` has the value of a column, or none if the INSERT omits it. False if the
+    /// row is to be left out.
+    #[inline]
+    pub(crate) fn make_row<'v>(
+        &self,
+        row: &mut NewRow,
+        given: impl Fn(usize) -> Option<SqlValue<'v>>,
+    ) -> Result<bool, Error> {
+        let table = self.target.table;
+        row.values.resize_with(table.class().fields.len(), || Value::Null);
+        for (at, column) in table.columns[..table.visible].iter().enumerate() {
+            let mut value = match given(at) {
+                Some(value) => {
+                    row.given_bytes += length(&value);
+                    // The text of a date or of JSON is longer than the value that is stored.
+                    if column.is_text() || matches!(value, SqlValue::Blob(_)) {
+                        row.stored_bytes += length(&value);
+                    }
+                    value_of(table, at, &value)?
+                }
+                None if table.has_default(at) => table.dictionary.initial_value(table.field(at)),
+                None => Value::Null,
+            };
+            if value.is_null() && !table.is_filled_later(at) {
+                let Some(instead) = self.for_null(at)? else { return Ok(false) };
+                value = instead;
+            }
+            row.values[column.field()] = value;
+        }
+        Ok(true)
+    }
+
+    pub(crate) fn insert(&mut self, row: &mut NewRow) -> Result<(), Error> {
+        self.number(&mut row.values)?;
+        if self.insert_numbered(row)? && self.on_violation != OnViolation::Replace {
+            self.uncommitted.count_inserted(row.stored_bytes)?;
         }
         Ok(())
     }
 
-    /// Inserts a value for each field of the class.
-    pub(crate) fn insert_row(
+    /// Inserts the row, unless another has its key in one of the `clauses`, which are lists of
+    /// unique indexes. Then `update` gets the clause's position, that other row and the new values.
+    #[inline]
+    pub(crate) fn upsert(
         &mut self,
-        target: Target<'_>,
-        mut values: Vec<Value>,
+        row: &mut NewRow,
+        clauses: &[Vec<usize>],
+        update: impl FnOnce(&mut Self, usize, Handle, &[Value]) -> Result<(), Error>,
     ) -> Result<(), Error> {
-        let Target { table, transaction, rowids } = target;
-        target.number(&mut values)?;
-        self.look_for_old_spelling(target, &values, None)?;
+        self.number(&mut row.values)?;
+        let target = self.target;
+        for (clause, indexes) in clauses.iter().enumerate() {
+            for index in indexes.iter().map(|at| &target.table.indexes[*at]) {
+                if let [holder, ..] = target.holders(index, &row.values)?[..] {
+                    // The word behind INSERT OR does not hold for the update.
+                    let of_insert = std::mem::take(&mut self.on_violation);
+                    update(self, clause, holder, &row.values)?;
+                    self.on_violation = of_insert;
+                    return Ok(());
+                }
+            }
+        }
+        self.insert_numbered(row).map(drop)
+    }
+
+    #[inline]
+    fn number(&self, values: &mut [Value]) -> Result<(), Error> {
+        let Target { table, rowids, .. } = self.target;
+        // Autoids are reserved by a commit of its own. A row in a transaction of the program takes
+        // its autoid at once.
+        if table.class().autoid.is_some()
+            && (self.target.given_autoid(values).is_some() || rowids.notes_touched.get())
+        {
+            self.interrupt.begin_long_work()?;
+        }
+        self.target.number(values)
+    }
+
+    /// False if the row was left out.
+    fn insert_numbered(&mut self, row: &mut NewRow) -> Result<bool, Error> {
+        let target @ Target { table, transaction, rowids } = self.target;
+        let bytes = self.charge(row.given_bytes)?;
+        self.look_for_old_spelling(&row.values, None)?;
         if self.on_violation == OnViolation::Replace {
-            target.make_room(&values, None)?;
+            self.set_savepoint();
+            target.make_room(&row.values, None)?;
         }
         let class = &transaction.dictionary().classes()[table.class.0 as usize];
-        let autoid = target.given_autoid(&values);
-        let key = target.row_key(&values);
-        let inserted = match autoid.zip(class.autoid) {
+        let key = target.row_key(&row.values);
+        let inserted = match target.given_autoid(&row.values).zip(class.autoid) {
             Some((autoid, field)) => {
                 let names = class.fields.iter().map(|field| field.name.as_str());
-                let mut named: Vec<(&str, Value)> = names.zip(values).collect();
+                let mut named: Vec<(&str, Value)> = names.zip(row.values.drain(..)).collect();
                 named.remove(field.0 as usize);
                 transaction.insert_with_autoid(&class.name, autoid, &named)
             }
-            None => transaction.insert_row(class, &values, None),
+            None => transaction.insert_row(class, &row.values, None),
         };
-        let Some(handle) = self.unless_ignored(inserted)? else { return Ok(()) };
-        rowids.last.set(key.map_or(LastRow::Awaited(handle), LastRow::Known));
-        self.count(target, handle)
+        let Some(handle) = self.unless_ignored(inserted, bytes)? else { return Ok(false) };
+        rowids.note_insert(key.map_or(LastRow::Awaited(handle), LastRow::Known));
+        if class.autoid.is_some() && !rowids.with_new_rows.borrow().contains(&class.id) {
+            rowids.with_new_rows.borrow_mut().push(class.id);
+        }
+        self.count(handle).map(|()| true)
     }
 
-    pub(crate) fn update(
+    /// Gives columns of a row that was just read new values.
+    #[inline]
+    pub(crate) fn update<'v>(
         &mut self,
-        target: Target<'_>,
-        rowid: i64,
-        row: &[Argument<'_>],
+        handle: Handle,
+        assignments: impl Iterator<Item = (usize, SqlValue<'v>)>,
     ) -> Result<(), Error> {
-        let table = target.table;
-        let set = row[..table.visible].iter().enumerate().filter(|(_, new)| !new.is_unchanged());
-        let assignments = set.map(|(at, argument)| (at, value_of(table, at, *argument)));
-        match &mut self.joined {
-            Some(joined) => drop(joined.insert(rowid, assignments.collect())),
-            None => self.update_row(target, rowid, assignments)?,
+        let Target { table, transaction, rowids } = self.target;
+        let looks_at_keys = self.on_violation == OnViolation::Replace || !self.spellings.is_empty();
+        // An earlier row may have replaced the record since it was read.
+        if looks_at_keys && transaction.record(handle)?.is_none() {
+            return Ok(());
+        }
+        rowids.touch(handle);
+        let mut changes = Changes::new();
+        let mut given_bytes = 0;
+        for (at, given) in assignments {
+            let mut value = value_of(table, at, &given)?;
+            if value.is_null() {
+                let Some(instead) = self.for_null(at)? else { return Ok(()) };
+                value = instead;
+            }
+            given_bytes += length(&given);
+            changes.push((table.columns[at].path[0], value));
+        }
+        let bytes = self.charge(given_bytes)?;
+        if looks_at_keys {
+            self.look_at_new_keys(handle, &changes)?;
+        }
+        match (transaction.edit(handle, &changes), &mut self.blocked) {
+            (Ok(()), _) => self.count(handle),
+            (Err(quorate::Error::UniqueViolation { .. }), Some(blocked)) => {
+                blocked.push((handle, changes));
+                Ok(())
+            }
+            (failed, _) => self.unless_ignored(failed, bytes).map(drop),
+        }
+    }
+
+    #[cold]
+    fn look_at_new_keys(&mut self, handle: Handle, changes: &Changes) -> Result<(), Error> {
+        let Some(record) = self.target.transaction.record(handle)? else { return Ok(()) };
+        let mut values = record.view().values();
+        for (field, value) in changes {
+            values[field.0 as usize] = value.clone();
+        }
+        self.look_for_old_spelling(&values, Some(handle))?;
+        if self.on_violation == OnViolation::Replace {
+            self.set_savepoint();
+            self.target.make_room(&values, Some(handle))?;
         }
         Ok(())
     }
 
-    pub(crate) fn update_row(
-        &mut self,
-        target: Target<'_>,
-        rowid: i64,
-        assignments: impl IntoIterator<Item = Assignment>,
-    ) -> Result<(), Error> {
-        let Target { table, transaction, .. } = target;
-        let handle = self.handle(target.table, rowid)?;
-        let mut replaced = None;
-        if self.on_violation == OnViolation::Replace || !self.spellings.is_empty() {
-            // An earlier row may have replaced the record since SQLite has read it.
-            let Some(record) = transaction.record(handle)? else { return Ok(()) };
-            replaced = Some(record.view().values());
+    /// Adds to columns without reading them, so that the row conflicts with no other addition.
+    pub(crate) fn add(&mut self, handle: Handle, addends: &[(usize, i64)]) -> Result<(), Error> {
+        let Target { table, transaction, rowids } = self.target;
+        rowids.touch(handle);
+        self.charge(0)?;
+        if addends.len() > 1 {
+            self.set_savepoint();
         }
-        target.rowids.touch(handle);
-        let mut changes = SmallVec::<[_; 4]>::new();
-        for (at, value) in assignments {
-            let Some(value) = self.not_null(table, at, value?)? else { return Ok(()) };
-            if let Some(values) = &mut replaced {
-                values[table.columns[at].field()] = value.clone();
-            }
-            changes.push((table.field(at).name.as_str(), value));
+        for (column, addend) in addends {
+            transaction.add(handle, &table.field(*column).name, *addend)?;
         }
-        if let Some(values) = replaced {
-            self.look_for_old_spelling(target, &values, Some(handle))?;
-            if self.on_violation == OnViolation::Replace {
-                target.make_room(&values, Some(handle))?;
-            }
-        }
-        let updated = transaction.update_fields(handle, &changes);
-        if let (Err(quorate::Error::UniqueViolation { .. }), Some(blocked)) =
-            (&updated, &mut self.blocked)
-        {
-            let field = |name| table.class().field(name).expect("it is a column").0.0 as usize;
-            let changes = changes.into_iter().map(|(name, value)| (field(name), value));
-            blocked.push((handle, changes.collect()));
-            return Ok(());
-        }
-        match self.unless_ignored(updated)? {
-            Some(()) => self.count(target, handle),
-            None => Ok(()),
-        }
+        self.count(handle)
     }
 
     /// Warns if another row than `own` has the same unique key, but for the spelling of a decimal.
     #[inline]
     fn look_for_old_spelling(
         &mut self,
-        target: Target<'_>,
         values: &[Value],
         own: Option<Handle>,
     ) -> Result<(), Error> {
@@ -196,6 +323,7 @@ impl Writing {
             other => other.clone(),
         };
         let respelled: Vec<Value> = values.iter().map(old).collect();
+        let target = self.target;
         let table = target.table;
         for index in &table.indexes {
             let mut columns = index.parts.iter().map(|part| &table.columns[table.original(part.0)]);
@@ -215,56 +343,82 @@ impl Writing {
     }
 
     /// Makes the blocked updates together, at the end of the statement.
-    pub(crate) fn update_blocked(&mut self, target: Target<'_>) -> Result<(), Error> {
-        let Some(blocked) = self.blocked.take().filter(|all| !all.is_empty()) else {
-            return Ok(());
-        };
-        let fields = &target.table.class().fields;
-        let named = |(at, value): (usize, Value)| (fields[at].name.as_str(), value);
+    #[inline]
+    pub(crate) fn update_blocked(&mut self) -> Result<(), Error> {
+        match self.blocked.take_if(|all| !all.is_empty()) {
+            Some(blocked) => self.update_together(blocked),
+            None => Ok(()),
+        }
+    }
+
+    fn update_together(&mut self, blocked: Vec<(Handle, Changes)>) -> Result<(), Error> {
+        let fields = &self.target.table.class().fields;
+        let named = |(at, value): (FieldId, Value)| (fields[at.0 as usize].name.as_str(), value);
         let updates: Vec<(Handle, Vec<_>)> = blocked
             .into_iter()
             .map(|(handle, changes)| (handle, changes.into_iter().map(named).collect()))
             .collect();
-        target.transaction.update_together(&updates)?;
-        updates.iter().try_for_each(|(handle, _)| self.count(target, *handle))
+        self.target.transaction.update_together(&updates)?;
+        updates.iter().try_for_each(|(handle, _)| self.count(*handle))
     }
 
-    pub(crate) fn delete(&mut self, target: Target<'_>, rowid: i64) -> Result<(), Error> {
-        let handle = self.handle(target.table, rowid)?;
-        target.rowids.touch(handle);
-        let is_last = matches!(target.rowids.last.get(), LastRow::Awaited(last) if last == handle);
-        if is_last && rowid > 0 {
-            target.rowids.last.set(LastRow::Known(rowid));
+    #[inline]
+    pub(crate) fn delete(&mut self, handle: Handle) -> Result<(), Error> {
+        self.target.rowids.touch(handle);
+        self.uncommitted.charge(self.copies() * WRITTEN_ROW_BYTES)?;
+        if handle.is_provisional() {
+            let is_returned = self.returning.as_ref().is_some_and(|it| it.needs_autoids);
+            self.keep_autoid(handle, is_returned)?;
         }
-        self.count(target, handle)?;
-        Ok(target.transaction.delete(handle)?)
+        self.count(handle)?;
+        Ok(self.target.transaction.delete(handle)?)
     }
 
-    fn handle(&self, table: &Table, rowid: i64) -> Result<Handle, Error> {
-        let unknown = || {
-            Error::new(
-                ErrorKind::Internal,
-                "internal error: SQLite referred to a row that it has not read",
-            )
-        };
-        self.handles.get(&(table.class, rowid)).copied().ok_or_else(unknown)
-    }
-
-    fn count(&mut self, target: Target<'_>, handle: Handle) -> Result<(), Error> {
-        self.changed_rows += 1;
-        if let Some(written) = &mut self.written {
-            let record = target.transaction.record(handle)?;
-            written.extend(record.map(|record| (handle, record.view().values())));
+    /// Neither `last_insert_rowid()` nor `RETURNING` can ask a deleted row for its autoid. A row
+    /// that has none yet gets one only if it `is_needed`, since all rows before it then get theirs.
+    pub(crate) fn keep_autoid(&self, handle: Handle, is_needed: bool) -> Result<(), Error> {
+        let Target { table, transaction, rowids } = self.target;
+        let Some(field) = table.class().autoid else { return Ok(()) };
+        if is_needed {
+            self.interrupt.begin_long_work()?;
+            unless_refused(transaction.autoid(handle))?;
+        }
+        if rowids.last.get() == LastRow::Awaited(handle)
+            && let Some(record) = transaction.record(handle)?
+            && let Value::Unsigned(autoid @ 1..) = record.view().value(field)
+        {
+            rowids.last.set(LastRow::Known(autoid as i64));
         }
         Ok(())
     }
 
-    /// The value to write; none if the row is to be left out.
-    fn not_null(&self, table: &Table, at: usize, value: Value) -> Result<Option<Value>, Error> {
-        if !value.is_null() || table.columns[at].is_nullable {
-            return Ok(Some(value));
+    /// Counts the memory that a row takes until its commit, and returns that estimate.
+    #[inline]
+    fn charge(&mut self, given_bytes: u64) -> Result<u64, Error> {
+        let columns = (self.target.table.visible * size_of::<SqlValue<'_>>()) as u64;
+        let bytes = self.copies() * (WRITTEN_ROW_BYTES + columns + given_bytes);
+        self.uncommitted.charge(bytes).map(|()| bytes)
+    }
+
+    #[inline]
+    fn copies(&self) -> u64 {
+        1 + u64::from(self.returning.is_some())
+    }
+
+    #[inline]
+    fn count(&mut self, handle: Handle) -> Result<(), Error> {
+        self.changed_rows += 1;
+        match &mut self.returning {
+            Some(returning) => returning.copy(self.target, handle),
+            None => Ok(()),
         }
+    }
+
+    /// The value to write in place of NULL; none if the row is to be left out.
+    fn for_null(&self, at: usize) -> Result<Option<Value>, Error> {
+        let table = self.target.table;
         match (self.on_violation, &table.field(at).default) {
+            _ if table.columns[at].is_nullable => Ok(Some(Value::Null)),
             (OnViolation::Ignore, _) => Ok(None),
             (OnViolation::Replace, Some(_)) => {
                 Ok(Some(table.dictionary.initial_value(table.field(at))))
@@ -279,11 +433,18 @@ impl Writing {
         }
     }
 
-    fn unless_ignored<T>(&self, result: Result<T, quorate::Error>) -> Result<Option<T>, Error> {
+    /// None if `OR IGNORE` leaves the row out, for which so many bytes were charged.
+    #[inline]
+    fn unless_ignored<T>(
+        &mut self,
+        result: Result<T, quorate::Error>,
+        charged_bytes: u64,
+    ) -> Result<Option<T>, Error> {
         match result {
             Err(quorate::Error::UniqueViolation { .. })
                 if self.on_violation == OnViolation::Ignore =>
             {
+                self.uncommitted.refund(charged_bytes);
                 Ok(None)
             }
             result => Ok(Some(result?)),
@@ -291,113 +452,50 @@ impl Writing {
     }
 }
 
-impl Target<'_> {
-    /// The rowid of a new record with these values, if they tell it.
-    pub(crate) fn row_key(&self, values: &[Value]) -> Option<i64> {
-        match values[self.table.columns[self.table.row_key?].field()] {
-            _ if self.table.class().autoid.is_some() => Some(self.given_autoid(values)? as i64),
-            Value::Signed(key) => Some(key),
-            Value::Unsigned(key) => Some(key as i64),
-            Value::Boolean(key) => Some(i64::from(key)),
-            _ => None,
-        }
+impl Returning<'_> {
+    /// SQLite deletes in the order of the rowids, whichever index has found the rows.
+    pub(crate) fn sort(&mut self, target: Target<'_>) {
+        let key =
+            |(handle, values): &Written| target.row_key(values).unwrap_or(rowid(*handle, None));
+        self.rows.sort_by_key(key);
     }
 
-    /// The autoid among these values. NULL and 0 ask for a new one.
-    pub(crate) fn given_autoid(&self, values: &[Value]) -> Option<u64> {
-        match values[self.table.class().autoid?.0 as usize] {
-            Value::Unsigned(autoid @ 1..) => Some(autoid),
-            _ => None,
-        }
-    }
-
-    /// Gives an `INTEGER PRIMARY KEY` without a value the number after the greatest one. A given
-    /// autoid may be that of an earlier new row, so those rows get theirs.
-    pub(crate) fn number(&self, values: &mut [Value]) -> Result<(), Error> {
-        if self.given_autoid(values).is_some() {
-            self.transaction.give_autoids(&self.table.class().name)?;
-        }
-        let Some((index, column)) = self.table.numbered() else { return Ok(()) };
-        let column = &self.table.columns[column];
-        if !values[column.field()].is_null() {
+    fn copy(&mut self, target: Target<'_>, handle: Handle) -> Result<(), Error> {
+        let Some(record) = target.transaction.record(handle)? else { return Ok(()) };
+        let Some(columns) = self.columns else {
+            self.rows.push((handle, record.view().values()));
             return Ok(());
-        }
-        let mut cursor = self.transaction.cursor_of(index.lookup()?)?;
-        let greatest = if index.parts[0].1 { cursor.first() } else { cursor.last() };
-        let greatest = match greatest.map(|(_, record)| record.view().value(column.path[0])) {
-            Some(Value::Signed(key)) => i128::from(key),
-            Some(Value::Unsigned(key)) => i128::from(key),
-            _ => 0,
         };
-        let place = || format!("{}.{}", self.table.name, column.name);
-        let used_up = || {
-            misfit(&place(), "has reached its maximum, so no key can be generated. Specify a value")
-        };
-        values[column.field()] = integer(&column.ty, greatest + 1).ok_or_else(used_up)?;
-        Ok(())
-    }
-
-    /// The records that have a key of these values in a unique index: one for each element at most.
-    pub(crate) fn holders(
-        &self,
-        index: &TableIndex,
-        values: &[Value],
-    ) -> Result<SmallVec<[Handle; 1]>, Error> {
-        let mut holders = SmallVec::new();
-        if !index.is_unique {
-            return Ok(holders);
+        let mut values = vec![Value::Null; record.class().fields.len()];
+        let columns = columns.iter().chain(&target.table.row_key);
+        for column in columns.map(|at| &target.table.columns[*at]) {
+            values[column.field()] = record.view().value(column.path[0]);
         }
-        let columns = index.parts.iter().map(|part| &self.table.columns[part.0]);
-        let mut key: Vec<Value> =
-            columns.map(|c| c.inside(&values[c.field()]).into_owned()).collect();
-        let take = |at: &usize| match std::mem::replace(&mut key[*at], Value::Null) {
-            Value::List(items) => (*at, items),
-            _ => (*at, Vec::new()),
-        };
-        let lists: Vec<_> = index.keys.elements.iter().map(take).collect();
-        for element in 0..lists.first().map_or(1, |list| list.1.len()) {
-            lists.iter().for_each(|(at, items)| key[*at] = items[element].clone());
-            if !key.contains(&Value::Null) {
-                let found = match self.transaction.look_up(index.lookup()?, &key) {
-                    // No row has such a key, as 33 bits of 32. The write will refuse it.
-                    Err(quorate::Error::Value(ValueError::WrongSearch { .. })) => None,
-                    found => found?,
-                };
-                holders.extend(found.map(|it| it.0).filter(|it| !holders.contains(it)));
-            }
-        }
-        Ok(holders)
-    }
-
-    /// Deletes the other records that have a unique key of these values.
-    fn make_room(&self, values: &[Value], own: Option<Handle>) -> Result<(), Error> {
-        for index in &self.table.indexes {
-            for holder in
-                self.holders(index, values)?.into_iter().filter(|found| Some(*found) != own)
-            {
-                self.rowids.touch(holder);
-                self.transaction.delete(holder)?;
-            }
-        }
+        self.rows.push((handle, values));
         Ok(())
     }
 }
 
-fn value_of(table: &Table, at: usize, argument: Argument<'_>) -> Result<Value, Error> {
+/// The value that a column stores. A real number for a column of text has become SQLite's text.
+#[inline]
+fn value_of(table: &Table, at: usize, value: &SqlValue<'_>) -> Result<Value, Error> {
+    let column = &table.columns[at];
+    match (&column.ty, value) {
+        (Type::Signed(8), SqlValue::Integer(number)) => Ok(Value::Signed(*number)),
+        (Type::Double, SqlValue::Real(number)) if !column.is_numeric => Ok(Value::Double(*number)),
+        (Type::String, SqlValue::Text(text)) if column.text_type.is_none() => {
+            Ok(Value::Text((**text).to_owned()))
+        }
+        _ => converted(table, at, value),
+    }
+}
+
+fn converted(table: &Table, at: usize, value: &SqlValue<'_>) -> Result<Value, Error> {
     let column = &table.columns[at];
     let wrong = |why: &str| misfit(&format!("{}.{}", table.name, column.name), why);
-    if argument.is_broken_text() {
-        return Err(wrong("does not accept text that is not UTF-8"));
-    }
-    // In SQLite's own digits, so that the text equals the number in later comparisons.
-    let value = if column.is_text() && !column.is_decimal() {
-        argument.with_real_as_text()
-    } else {
-        argument.value()
-    };
-    let converted = column.convert(&table.dictionary, &value).map_err(|why| wrong(&why))?;
+    let converted = column.convert(&table.dictionary, value).map_err(|why| wrong(&why))?;
     if column.is_numeric {
-        crate::numeric::expect_exact(&value, &converted).map_err(|why| wrong(&why.to_string()))?;
+        crate::numeric::expect_exact(value, &converted).map_err(|why| wrong(&why.to_string()))?;
     }
     Ok(converted)
 }

@@ -87,6 +87,7 @@ const UNSAFE: &[&str] = &[
     "engine/forks/src/passing.rs",
     "engine/forks/src/threads.rs",
     "engine/forks/tests/children.rs",
+    "sql/src/connection_cell.rs",
     "sql/src/context/functions.rs",
     "sql/src/session/lent.rs",
     "sql/src/session/send.rs",

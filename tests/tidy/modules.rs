@@ -55,15 +55,15 @@ const CLUSTER: Layers = &[
 
 const SQL: Layers = &[
     // Errors, the text of statements, and values with their conversions.
-    &["access", "addresses", "calendar", "error"],
+    &["access", "addresses", "calendar", "connection_cell", "error"],
     &["interrupt", "rowid", "syntax", "value"],
     &["casefold", "convert", "series", "turns"],
-    &["decimal", "hidden", "numeric"],
+    &["decimal", "hidden", "numeric", "packed"],
     // The limits on memory.
     &["account"],
     &["status"],
     &["memory"],
-    &["allowance"],
+    &["allowance", "batch", "uncommitted"],
     // SQLite's statements and connections, which know no class.
     &["functions", "sqlite"],
     &["guard"],
@@ -76,11 +76,10 @@ const SQL: Layers = &[
     &["apply", "declared", "edit"],
     // Planning, writing and reading.
     &["plan", "write"],
-    &["uncommitted"],
     &["context"],
     &["walk"],
     // The two ways to run a statement: without SQLite, and through its callbacks.
-    &["direct", "vtab"],
+    &["direct", "feed", "vtab"],
     // The sessions.
     &["file", "session"],
 ];

@@ -19,7 +19,7 @@ use crate::values::{CField, CValue, Converter};
 struct Update {
     class: &'static ClassDef,
     handle: Handle,
-    values: SmallVec<[(&'static str, Value); 8]>,
+    values: SmallVec<[(FieldId, Value); 8]>,
 }
 
 /// The values of a new record, by position; `None` stands for the default.
@@ -82,8 +82,7 @@ impl Changes for Update {
     }
 
     fn take(&mut self, con: &mut Con, id: FieldId) -> Answer<Value> {
-        let field = &self.class.fields[id.0 as usize];
-        Ok(match self.values.iter().rposition(|(name, _)| *name == field.name) {
+        Ok(match self.values.iter().rposition(|(field, _)| *field == id) {
             Some(earlier) => self.values.remove(earlier).1,
             None => con.version(self.handle)?.field(id)?,
         })
@@ -91,7 +90,7 @@ impl Changes for Update {
 
     #[inline(always)]
     fn set(&mut self, id: FieldId, value: Value) {
-        self.values.push((&self.class.fields[id.0 as usize].name, value));
+        self.values.push((id, value));
     }
 }
 
@@ -143,7 +142,7 @@ fn update(record: &CRecord, fill: impl FnOnce(&mut Update, &mut Con) -> Answer<(
         };
         let mut changes = Update { class, handle, values: SmallVec::new() };
         fill(&mut changes, con)?;
-        con.writing()?.update_fields(handle, &changes.values)?;
+        con.writing()?.edit(handle, &changes.values)?;
         Ok(QUORATE_OK)
     })
 }

@@ -11,9 +11,9 @@ use std::time::{Duration, Instant};
 
 use pyo3::prelude::*;
 use quorate::forks::locks::Mutex;
+use quorate_sql::ConnectionCell;
 
 use crate::callers::is_greenlet;
-use crate::shortcuts::ConnectionCell;
 use crate::waiting::Process;
 
 /// A wait fails if no connection came back for so long: their holders may be waiting too.

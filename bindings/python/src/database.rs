@@ -18,6 +18,7 @@ use quorate::{
     Isolation, Lookup, OpenError, Options, TransactionId,
 };
 use quorate_coordination::{Coordination, with_tree};
+use quorate_sql::ConnectionCell;
 use quorate_sqlite::Files;
 
 use crate::awaited::start_transaction;
@@ -29,7 +30,7 @@ use crate::inquiries::Inquiries;
 use crate::keys::{self, Keys};
 use crate::row::View;
 use crate::schema::Dictionary;
-use crate::shortcuts::{ConnectionCell, Exclusive};
+use crate::shortcuts::Exclusive;
 use crate::transaction::Transaction;
 use crate::waiting::{Process, PyCanceller, briefly, let_go, limit_of, patiently, until_cancelled};
 use crate::wakeups::Bell;
@@ -404,17 +405,6 @@ impl Database {
     fn guest_status<'py>(&self, py: Python<'py>) -> PyResult<Option<Bound<'py, PyDict>>> {
         let status = self.ask(py, quorate::Database::guest_status)?;
         status.map(|status| guests::status(py, &status)).transpose()
-    }
-
-    /// Runs one SQL statement as a transaction of its own.
-    #[pyo3(signature = (statement, parameters, freshness=None))]
-    fn sql<'py>(
-        slf: &Bound<'py, Self>,
-        statement: &str,
-        parameters: &Bound<'py, PyAny>,
-        freshness: Option<&Bound<'py, PyAny>>,
-    ) -> PyResult<sql::Answer<'py>> {
-        sql::run_pooled(slf, statement, parameters, freshness::parse(freshness)?)
     }
 
     /// Counts and sizes.

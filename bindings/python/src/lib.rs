@@ -130,7 +130,7 @@ mod _native {
     #[pymodule_export]
     use super::slots::{OwnerSlots, Slot, SlotTable};
     #[pymodule_export]
-    use super::sql::{HeldRows, SqlCursor, SqlSession, Statement};
+    use super::sql::{DatabaseBase, HeldRows, ResultBase, SqlCursor, SqlSession, Statement};
     #[pymodule_export]
     use super::sqlite::{
         sqlite_check_name, sqlite_files, sqlite_register, sqlite_remove, sqlite_take_error,

@@ -1,8 +1,7 @@
 //! A transaction together with the connection it runs on.
 
 use quorate::{CommitError, Transaction};
-
-use crate::shortcuts::ConnectionCell;
+use quorate_sql::ConnectionCell;
 
 /// See the module.
 pub(crate) enum Running {
@@ -12,7 +11,7 @@ pub(crate) enum Running {
 
 /// A transaction that SQL began on a connection of its own.
 pub(crate) struct Adopted {
-    pub(crate) own: quorate_sql::Own,
+    pub(crate) own: ConnectionCell,
     /// The database's connection, which counts for it.
     pub(crate) token: Option<ConnectionCell>,
 }
@@ -23,7 +22,7 @@ impl Running {
     pub(crate) fn with<R>(&mut self, work: impl FnOnce(&mut Option<Transaction<'_>>) -> R) -> R {
         match self {
             Running::Pooled(cell) => cell.with_transaction(work),
-            Running::Adopted(adopted) => adopted.own.with_dependent_mut(|_, tx| work(tx)),
+            Running::Adopted(adopted) => adopted.own.with_transaction(work),
         }
     }
 
@@ -57,8 +56,9 @@ impl Running {
                 cell
             }
             Running::Adopted(adopted) => {
-                let Adopted { own, token } = *adopted;
-                token.unwrap_or_else(|| ConnectionCell::new(own.into_owner().into_inner()))
+                let Adopted { mut own, token } = *adopted;
+                own.end();
+                token.unwrap_or(own)
             }
         }
     }

@@ -1,13 +1,11 @@
 //! Cheap ways into the interpreter that PyO3 does not offer: keywords without a dict, the ordinary
 //! attribute lookup, and cells that rely on the interpreter's lock. All are in the stable ABI.
-//! One more cell lets a Python object own a transaction without copying or allocating.
 
 #![allow(unsafe_code, reason = "calls of Python's C interface, and cells without atomic exchanges")]
 
 use std::cell::UnsafeCell;
 use std::ffi::CString;
 use std::ops::{Deref, DerefMut};
-use std::ptr::NonNull;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use pyo3::gc::{PyTraverseError, PyVisit};
@@ -15,7 +13,6 @@ use pyo3::impl_::trampoline::{MethodDef, fastcall_cfunction_with_keywords as tra
 use pyo3::prelude::*;
 use pyo3::types::{PyCFunction, PyTuple};
 use pyo3::{PyTypeInfo, ffi};
-use quorate::{Access, BeginError, Connection, Isolation, Transaction};
 
 /// The ordinary attribute lookup, for types that override `__getattribute__`.
 pub(crate) fn own_attribute<'py>(
@@ -211,6 +208,45 @@ pub(crate) fn blank<'py>(class: &Bound<'py, pyo3::types::PyType>) -> PyResult<Bo
     }
 }
 
+/// A subclass of `tuple`.
+pub(crate) struct TupleClass(Py<pyo3::types::PyType>);
+
+impl TupleClass {
+    pub(crate) fn new(class: Bound<'_, PyAny>) -> PyResult<TupleClass> {
+        let class = class.cast_into::<pyo3::types::PyType>()?;
+        assert!(class.is_subclass_of::<PyTuple>()?, "{class} does not derive from tuple");
+        Ok(TupleClass(class.unbind()))
+    }
+}
+
+/// An instance of a subclass of `tuple`, made without a plain tuple before it. The class must have
+/// no constructor of its own.
+#[inline(always)]
+pub(crate) fn tuple_of_class<'py>(
+    class: &TupleClass,
+    py: Python<'py>,
+    length: usize,
+    mut item: impl FnMut(usize) -> PyResult<Bound<'py, PyAny>>,
+) -> PyResult<Bound<'py, PyAny>> {
+    let class = class.0.bind(py);
+    // SAFETY: this is a constant of the interpreter.
+    let is_hash_kept = unsafe { ffi::Py_Version } >= 0x030E_0000;
+    // SAFETY: the class derives from `tuple`, and either call gives a new reference or an error.
+    // Nobody else has the tuple while it gets its items, and a missing item is freed as none.
+    unsafe {
+        let made = match is_hash_kept {
+            // Since Python 3.14 a tuple has a field for its hash, which only its constructor sets.
+            true => ffi::PyTuple_New(length as isize),
+            false => ffi::PyType_GenericAlloc(class.as_ptr().cast(), length as isize),
+        };
+        let made = Bound::from_owned_ptr_or_err(py, made)?;
+        for at in 0..length {
+            ffi::PyTuple_SetItem(made.as_ptr(), at as isize, item(at)?.into_ptr());
+        }
+        if is_hash_kept { class.call1((made,)) } else { Ok(made) }
+    }
+}
+
 impl<T> Deref for Taken<'_, T> {
     type Target = T;
 
@@ -272,84 +308,17 @@ impl<T> Slot<T> {
     }
 }
 
-/// A connection, with room for the transaction that borrows it. Both are hundreds of bytes long,
-/// and `self_cell` would allocate for each transaction and move them in and out.
-///
-/// Invariant: nothing else reaches the connection while there is a transaction.
-pub(crate) struct ConnectionCell(NonNull<Joined>);
-
-struct Joined {
-    /// Its real lifetime is that of its borrow of `connection`.
-    transaction: Option<Transaction<'static>>,
-    connection: Connection,
-}
-
-// SAFETY: it owns its `Joined`, as a box would.
-unsafe impl Send for ConnectionCell where Joined: Send {}
-
-impl ConnectionCell {
-    pub(crate) fn new(connection: Connection) -> Self {
-        Self(Box::leak(Box::new(Joined { transaction: None, connection })).into())
-    }
-
-    /// The caller has made sure that the data is fresh enough.
-    #[inline]
-    pub(crate) fn begin(&mut self, access: Access, isolation: Isolation) -> Result<(), BeginError> {
-        let joined = self.idle();
-        // SAFETY: nothing borrows the connection, which stays in place until after `end`. The
-        // write overwrites a `None`.
-        unsafe {
-            let place = move |begun| (&raw mut (*joined).transaction).write(Some(begun));
-            (*joined).connection.begin_confirmed_into(access, isolation, place)
-        }
-    }
-
-    #[inline(always)]
-    pub(crate) fn with_transaction<R>(
-        &mut self,
-        work: impl FnOnce(&mut Option<Transaction<'_>>) -> R,
-    ) -> R {
-        // SAFETY: `work` must accept any lifetime, so it can neither keep the transaction nor
-        // exchange it with that of another cell.
-        work(unsafe { &mut (*self.0.as_ptr()).transaction })
-    }
-
-    /// Drops the transaction, if there is one.
-    #[inline]
-    pub(crate) fn end(&mut self) {
-        self.with_transaction(|transaction| *transaction = None);
-    }
-
-    #[inline]
-    fn idle(&self) -> *mut Joined {
-        // SAFETY: only a caller with `&mut self` changes this field.
-        let transaction = unsafe { &(*self.0.as_ptr()).transaction };
-        assert!(transaction.is_none(), "a transaction borrows the connection");
-        self.0.as_ptr()
-    }
-}
-
-impl Deref for ConnectionCell {
-    type Target = Connection;
-
-    #[inline]
-    fn deref(&self) -> &Connection {
-        // SAFETY: no transaction borrows it, and none can begin while `self` is borrowed.
-        unsafe { &(*self.idle()).connection }
-    }
-}
-
-impl DerefMut for ConnectionCell {
-    fn deref_mut(&mut self) -> &mut Connection {
-        // SAFETY: as in `deref`.
-        unsafe { &mut (*self.idle()).connection }
-    }
-}
-
-impl Drop for ConnectionCell {
-    fn drop(&mut self) {
-        self.end();
-        // SAFETY: it is from `Box::leak`, and nothing borrows it any more.
-        drop(unsafe { Box::from_raw(self.0.as_ptr()) });
-    }
+/// The memory of a column as a buffer of Arrow, which keeps only that column alive.
+pub(crate) fn lent_buffer<T: arrow_buffer::ArrowNativeType>(
+    series: &std::sync::Arc<quorate_sql::Series>,
+    part: fn(&quorate_sql::Values) -> Option<&Vec<T>>,
+) -> Option<arrow_buffer::ScalarBuffer<T>> {
+    let items = part(&series.values)?.as_slice();
+    let start = std::ptr::NonNull::from(items).cast::<u8>();
+    let owner = std::sync::Arc::clone(series);
+    // SAFETY: a plain function can only return items that the series owns, or static ones. The
+    // buffer keeps the series alive, and nothing changes a series that is shared.
+    let buffer =
+        unsafe { arrow_buffer::Buffer::from_custom_allocation(start, size_of_val(items), owner) };
+    Some(buffer.into())
 }

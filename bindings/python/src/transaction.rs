@@ -14,6 +14,7 @@ use pyo3::sync::PyOnceLock;
 use pyo3::types::{PyDict, PyString};
 use quorate::forks::locks::Mutex;
 use quorate::{Access, Acknowledge, CommitOptions, Error, Isolation, TransactionId, Value};
+use quorate_sql::ConnectionCell;
 use smallvec::SmallVec;
 
 use crate::callers::is_greenlet;
@@ -23,7 +24,7 @@ use crate::errors::{OrRaise, Raise, error};
 use crate::procedures::in_lent;
 use crate::row::{Count, Found, Row, RowClass, View, Written};
 use crate::running::{Adopted, Running};
-use crate::shortcuts::{ConnectionCell, Exclusive, Keywords, Taken, own_attribute};
+use crate::shortcuts::{Exclusive, Keywords, Taken, own_attribute};
 use crate::sql::Interrupter;
 use crate::table::Table;
 use crate::values::{self, Handle, from_python};
@@ -632,7 +633,7 @@ impl Transaction {
     pub(crate) fn adopt(
         py: Python<'_>,
         database: Py<Database>,
-        own: quorate_sql::Own,
+        own: ConnectionCell,
         token: Option<ConnectionCell>,
     ) -> PyResult<Transaction> {
         let mut running = Running::Adopted(Box::new(Adopted { own, token }));

@@ -8,7 +8,7 @@ from kit import run_python
 
 
 @pytest.mark.parametrize(
-    "name", ["claims", "compare", "everyday", "frames", "oltp", "queues", "sql", "tpch", "updates"]
+    "name", "claims compare everyday frames oltp queues sql tpch updates writes".split()
 )
 def test_a_benchmark_prints_its_table(name: str) -> None:
     if name == "frames" and not find_spec("polars"):

@@ -12,10 +12,11 @@ import threading
 import time
 import warnings
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from datetime import date, datetime, timedelta, timezone
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import numpy
 import pandas
@@ -352,3 +353,12 @@ def test_the_command_warns_and_leaves_nothing_of_an_open_transaction(tmp_path: P
     tried = query("BEGIN", "CREATE TABLE made (n INT)", "DROP TABLE kept")
     assert tried.returncode == 1 and "DROP cannot run inside a transaction" in tried.stderr
     assert query("SELECT name FROM sqlite_master").stdout.split() == ["name", "kept"]
+
+
+def test_a_mock_can_spy_on_statements() -> None:
+    with quorate.open("counts", COUNTS) as db, closing(dbapi.connect(db)) as connection:
+        for owner, name in [(db, "sql"), (connection.cursor(), "execute")]:
+            real = getattr(type(owner), name)
+            with mock.patch.object(type(owner), name, autospec=True, side_effect=real) as spy:
+                assert [*getattr(owner, name)("SELECT 1")] == [(1,)]
+            spy.assert_called_once_with(owner, "SELECT 1")

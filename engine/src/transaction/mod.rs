@@ -41,6 +41,7 @@ mod batch;
 mod changes;
 mod deleted;
 mod drafting;
+mod edit;
 mod effort;
 mod handle;
 mod listed;

@@ -117,6 +117,8 @@ pub(super) struct Changed {
 pub(super) enum Learned {
     /// An index took this key, so a unique index did not have it.
     KeyAccepted(IndexId, KeyBytes),
+    /// This record of the snapshot was updated, which may have stood for its read.
+    RecordUpdated(ClassId, u64),
     /// This record could be added to.
     RecordThere(Handle),
     /// The new record with this provisional number has this autoid.
@@ -677,17 +679,17 @@ impl Overlay {
     }
 
     /// Takes back the newest first write of a record; all steps since are taken back already.
-    pub(super) fn revert_first_write(&mut self) -> Option<Learned> {
+    pub(super) fn revert_first_write(&mut self) -> Learned {
         let ((class, id), written) = self.changed.last().expect("the mark counts fewer");
         written.image().into_iter().for_each(|image| self.size.remove(image));
-        let added_to = match written {
+        let learned = match written {
             Written::Changed(&Changed { creation, added: Some(_), .. }) => {
-                Some(Handle { class, id, creation })
+                Learned::RecordThere(Handle { class, id, creation })
             }
-            _ => None,
+            _ => Learned::RecordUpdated(class, id),
         };
         self.changed.pop();
-        added_to.map(Learned::RecordThere)
+        learned
     }
 
     fn put_in(&mut self, index: IndexId, entry: EntryKey) {

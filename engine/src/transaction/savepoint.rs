@@ -141,9 +141,8 @@ impl Transaction<'_> {
             }
         }
         while state.overlay.changed.listed() > mark.listed {
-            if let Some(learned) =
-                state.overlay.revert_first_write().filter(|_| self.is_certified())
-            {
+            let learned = state.overlay.revert_first_write();
+            if self.is_certified() {
                 self.keep_as_read(state, learned);
             }
         }
@@ -186,6 +185,9 @@ impl Transaction<'_> {
                 }
             }
             Learned::Autoid { .. } => {}
+            Learned::RecordUpdated(class, id) => {
+                state.reads_of(&classes[class.0 as usize]).point(record_point(class, id));
+            }
             Learned::RecordThere(record) => {
                 state.overlay.dependencies.push(Dependency::Record(record));
                 if classes[record.class.0 as usize].local {

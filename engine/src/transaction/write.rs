@@ -16,7 +16,6 @@ use super::record::Image;
 use super::references::{Dependency, new_targets, without};
 use super::{State, Transaction, kind_of};
 use crate::clock::Age;
-use crate::digest::record_point;
 use crate::elements::{self, Difference, by_position};
 use crate::names::nearest;
 use crate::store::KeyBytes;
@@ -106,13 +105,8 @@ impl<'c> Transaction<'c> {
         if old.is_none_or(|old| old.creation != handle.creation) {
             return Err(self.gone(handle));
         }
-        let state = &mut *self.state.borrow_mut();
-        state.overlay.delete_unwritten(class, handle.id);
-        if self.is_certified() {
-            // A delete is certified as a read is, so a scan that deletes need keep no reads.
-            state.reads_of(class).points.pop_if(|last| *last == record_point(class.id, handle.id));
-            state.reads.found().note(class.id, handle.creation);
-        }
+        self.state.borrow_mut().overlay.delete_unwritten(class, handle.id);
+        self.let_write_stand_for_read(class, handle);
         Ok(())
     }
 
@@ -155,23 +149,35 @@ impl<'c> Transaction<'c> {
         handle: Handle,
         changes: &[(FieldId, V)],
     ) -> Result<(), Error> {
-        let may_refer =
-            |(field, _): &(FieldId, V)| self.may_refer(&class.fields[field.0 as usize].ty);
-        if !self.dictionary.layout(class.id).may_need_patches() || !changes.iter().any(may_refer) {
-            self.expect_time()?;
-            self.expect_writable(class)?;
-            self.expect_room(class, 0, 0)?;
-            if self.update_plainly(class, handle, changes) {
-                self.note_record(handle);
-                return Ok(());
-            }
+        if self.update_if_plain(class, handle, changes)? {
+            self.note_record(handle);
+            return Ok(());
         }
         self.change(class, handle, changes, true)
     }
 
+    /// False if the update is not plain. Then nothing is written.
+    #[inline(always)]
+    pub(super) fn update_if_plain<V: Borrow<Value>>(
+        &self,
+        class: &'c ClassDef,
+        handle: Handle,
+        changes: &[(FieldId, V)],
+    ) -> Result<bool, Error> {
+        let may_refer =
+            |(field, _): &(FieldId, V)| self.may_refer(&class.fields[field.0 as usize].ty);
+        if self.dictionary.layout(class.id).may_need_patches() && changes.iter().any(may_refer) {
+            return Ok(false);
+        }
+        self.expect_time()?;
+        self.expect_writable(class)?;
+        self.expect_room(class, 0, 0)?;
+        Ok(self.update_plainly(class, handle, changes))
+    }
+
     /// An update. Without `checks_keys` the caller must check the unique keys, or take it back.
     #[inline(never)]
-    fn change<V: Borrow<Value>>(
+    pub(super) fn change<V: Borrow<Value>>(
         &self,
         class: &'c ClassDef,
         handle: Handle,

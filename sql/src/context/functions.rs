@@ -54,12 +54,14 @@ pub(crate) fn add_stored_function(
     })
 }
 
-/// Replaces SQLite's `last_insert_rowid()`, which knows nothing of classes, and adds [`STORED`].
+/// Replaces SQLite's `last_insert_rowid()`, which knows nothing of classes, and adds the functions
+/// that only edited statements call.
 pub(crate) fn add_session_functions(
     connection: &Connection,
     context: &Rc<Context>,
 ) -> rusqlite::Result<()> {
     add_stored_function(connection, context)?;
+    crate::packed::add_function(connection)?;
     let (owned, flags) = (Owned(Rc::clone(context)), FunctionFlags::SQLITE_UTF8);
     connection
         .create_scalar_function("last_insert_rowid", 0, flags, move |_| owned.last_insert_rowid())

@@ -1,7 +1,7 @@
-//! A query on one table, run without SQLite's machine.
+//! A search on one table, run without SQLite's machine.
 //!
 //! ```text
-//!   arm OR arm ...  ->  merge in order  ->  OFFSET, LIMIT  ->  columns, or count, min and max
+//!   arm OR arm ...  ->  merge in order  ->  partners  ->  OFFSET, LIMIT  ->  columns or aggregates
 //! ```
 //!
 //! An arm is a list of comparisons with values, joined by `AND`. The planner of the virtual tables
@@ -10,6 +10,7 @@
 
 mod arm;
 mod comparison;
+mod joins;
 mod run;
 
 use std::cell::RefCell;
@@ -29,11 +30,10 @@ use crate::walk::Found;
 use crate::walk::ordered::compare;
 use arm::Arm;
 pub(super) use comparison::Comparison;
+pub(super) use joins::{Joins, Lead, Partner, Place};
 pub(super) use run::Run;
 pub(crate) use run::Running;
 
-/// A query is brief if it reads no more rows than this.
-const BRIEF_ROWS: u64 = 64;
 /// The most arms that are made of the values of an `IN`.
 const SPLIT_ARMS_MAX: usize = 32;
 
@@ -49,6 +49,11 @@ pub(super) struct Select {
     pub(super) moves_nulls: bool,
     pub(super) limit: Option<Term>,
     pub(super) offset: Option<Term>,
+    pub(super) joins: Joins,
+    /// It gives one row for each value of the order's only column.
+    pub(super) is_distinct: bool,
+    /// See [`Request::takes_any_order`].
+    pub(super) takes_any_order: bool,
 }
 
 pub(super) enum Output {
@@ -60,6 +65,8 @@ pub(super) enum Output {
 pub(super) enum Field {
     Column(usize),
     Constant(Term),
+    /// A position among the joined rows, and a column of that.
+    Joined(usize, usize),
 }
 
 impl Field {
@@ -95,10 +102,28 @@ pub(crate) struct Query {
     moves_nulls: bool,
     limit: Option<Term>,
     offset: Option<Term>,
+    joins: Joins,
+    is_distinct: bool,
     reads_autoid: bool,
 }
 
 impl Select {
+    /// All rows that pass, in no order.
+    pub(super) fn new(table: &Rc<Table>, output: Output, arms: Vec<Vec<Comparison>>) -> Select {
+        Select {
+            table: Rc::clone(table),
+            output,
+            arms,
+            order: Vec::new(),
+            moves_nulls: false,
+            limit: None,
+            offset: None,
+            joins: Joins::default(),
+            is_distinct: false,
+            takes_any_order: false,
+        }
+    }
+
     /// None if SQLite has the better means.
     pub(super) fn plan(
         mut self,
@@ -110,10 +135,29 @@ impl Select {
         let survey = Survey { table: &self.table, transaction, planning };
         let split = self.split_lists().and_then(|arms| self.plan_arms(&survey, &arms));
         let arms = split.or_else(|| self.plan_arms(&survey, &self.arms))?;
+        // For many rows, SQLite may do better to begin with a partner.
+        let stops_early = self.limit.is_some() && arms.iter().all(|arm| !arm.needs_sort);
+        let is_equality = |it: &Comparison| matches!(it.operator, Operator::Equal | Operator::In);
+        let is_narrow = arms.iter().all(|arm| arm.searched().any(is_equality));
+        if self.joins.may_drop_rows() && !stops_early && !is_narrow {
+            return None;
+        }
+        if self.is_distinct && !matches!(&arms[..], [only] if only.skips_duplicates()) {
+            return None;
+        }
         let reads_autoid = self.columns().any(|at| self.table.columns[at].ty == Type::Autoid);
-        let Select { table, output, order, moves_nulls, limit, offset, .. } = self;
-        let query = Query { table, output, arms, order, moves_nulls, limit, offset, reads_autoid };
-        Some(Rc::new(query))
+        Some(Rc::new(Query {
+            reads_autoid,
+            table: self.table,
+            output: self.output,
+            arms,
+            order: self.order,
+            moves_nulls: self.moves_nulls,
+            limit: self.limit,
+            offset: self.offset,
+            joins: self.joins,
+            is_distinct: self.is_distinct,
+        }))
     }
 
     /// The columns that it names anywhere.
@@ -123,14 +167,22 @@ impl Select {
             Output::Aggregates(all) => all.iter().filter_map(Aggregate::column).collect(),
         };
         let compared = self.arms.iter().flatten().map(|comparison| comparison.column);
-        given.into_iter().chain(compared).chain(self.order.iter().map(|term| term.0))
+        let keys = self.joins.partners.iter().flat_map(|partner| &partner.key);
+        let keys = keys.filter(|place| place.joined.is_none()).map(|place| place.column);
+        given.into_iter().chain(compared).chain(keys).chain(self.order.iter().map(|term| term.0))
     }
 
     fn plan_arms(&self, survey: &Survey<'_>, arms: &[Vec<Comparison>]) -> Option<Vec<Arm>> {
         let Select { order, limit, .. } = self;
-        let may_stop_early = limit.is_some() && !order.is_empty();
+        let may_stop_early = limit.is_some() && !order.is_empty() && !self.is_distinct;
         let plan = |comparisons: &Vec<Comparison>| {
-            let request = Request { order: order.clone(), may_stop_early, ..Request::default() };
+            let request = Request {
+                order: order.clone(),
+                may_stop_early,
+                takes_any_order: self.takes_any_order,
+                distinct_columns: self.is_distinct.then(|| self.columns().collect()),
+                ..Request::default()
+            };
             let arm = Arm::new(survey, comparisons.clone(), request)?;
             // Otherwise several arms would read the same rows, where one scan would do.
             let is_own = |it: &Comparison| arms.iter().any(|other| !other.contains(it));
@@ -194,12 +246,10 @@ impl Query {
         self.has_all_rows().then(|| fields.iter().map(Field::column).collect())?
     }
 
-    /// True if it reads only a few rows with these values, whatever the data is.
-    pub(crate) fn is_brief(&self, values: &[SqlValue<'_>]) -> bool {
-        let Some((offset, limit)) = self.window(values) else { return false };
-        let is_short =
-            offset.saturating_add(limit) <= BRIEF_ROWS && (limit == 1 || !self.gives_blobs());
-        self.arms.iter().all(|arm| arm.is_brief(&self.table, is_short, values))
+    /// True if a unique key finds its only row.
+    #[inline]
+    pub(super) fn is_point(&self) -> bool {
+        matches!(&self.arms[..], [only] if only.is_point)
     }
 
     /// The order of rows from different arms.
@@ -210,14 +260,12 @@ impl Query {
         if self.moves_nulls && is_null(a) != is_null(b) { usual.reverse() } else { usual }
     }
 
-    fn gives_blobs(&self) -> bool {
-        let Output::Rows(fields) = &self.output else { return false };
-        let mut columns = fields.iter().filter_map(Field::column).map(|at| &self.table.columns[at]);
-        columns.any(|it| it.is_json() || matches!(it.ty, Type::Blob | Type::Binary(_)))
-    }
-
-    fn has_all_rows(&self) -> bool {
-        self.limit.is_none() && self.order.is_empty() && self.arms[0].comparisons.is_empty()
+    #[inline]
+    pub(super) fn has_all_rows(&self) -> bool {
+        self.limit.is_none()
+            && self.order.is_empty()
+            && self.arms[0].comparisons.is_empty()
+            && self.joins.len() == 0
     }
 
     /// How many rows are passed over, and how many are then given at most.

@@ -2,15 +2,18 @@
 //! statement to SQLite.
 
 mod conditions;
+mod joins;
 mod select;
 
 use std::cell::RefCell;
 use std::rc::Rc;
 
 use quorate::Transaction;
+use quorate::schema::Type;
 
 use super::query::{Aggregate, Comparison, Field, Output, Select};
-use super::{Direct, Key, PARTS_MAX, Set, Term, Work};
+use super::sets::{Operand, Set};
+use super::{Action, Direct, Key, PARTS_MAX, Source, Term};
 use crate::SqlValue;
 use crate::access::Operator;
 use crate::convert::integer_range;
@@ -48,13 +51,13 @@ impl<'t> Recogniser<'t> {
         match &tree.body {
             _ if tree.is_explain || tree.is_partial || tree.sql.len() > TEXT_BYTES_MAX => None,
             Body::Query(query) => {
-                let select = self.query(*query)?;
-                let table = Rc::clone(&select.table);
-                let work = match by_key(&select) {
-                    Some(work) => work,
-                    None => Work::Query(select.plan(self.transaction, self.planning)?),
+                let select = self.query(*query).or_else(|| self.distinct(*query));
+                let Some(select) = select else { return self.join(*query).map(Direct::giving) };
+                let Some((key, columns)) = by_key(&select) else {
+                    return select.plan(self.transaction, self.planning).map(Direct::giving);
                 };
-                Some(Direct { table, work, returning: Vec::new() })
+                let source = Source::Key(key);
+                Some(Direct { table: select.table, source, action: Action::Give, columns })
             }
             Body::Write(write) => self.on(write.target)?.write(write),
             _ => None,
@@ -66,14 +69,21 @@ impl<'t> Recogniser<'t> {
     }
 }
 
-/// The work for a query that only asks for columns of the row with a unique key.
-fn by_key(select: &Select) -> Option<Work> {
+impl Direct {
+    fn giving(query: Rc<super::Query>) -> Direct {
+        let table = Rc::clone(&query.table);
+        Direct { table, source: Source::Search(query), action: Action::Give, columns: Vec::new() }
+    }
+}
+
+/// The key and the columns of a query that only asks for columns of the row with a unique key.
+fn by_key(select: &Select) -> Option<(Key, Vec<usize>)> {
     let (Output::Rows(fields), [comparisons], None) =
         (&select.output, &select.arms[..], &select.limit)
     else {
         return None;
     };
-    Some(Work::Select(unique_key(&select.table, comparisons)?, copied_columns(fields.iter())?))
+    Some((unique_key(&select.table, comparisons)?, copied_columns(fields.iter())?))
 }
 
 fn unique_key(table: &Table, comparisons: &[Comparison]) -> Option<Key> {
@@ -106,35 +116,32 @@ fn are_distinct(mut columns: impl Iterator<Item = usize>) -> Option<()> {
 
 impl OnTable<'_> {
     fn write(&self, write: &Write) -> Option<Direct> {
-        let table = self.table;
-        (write.with.is_empty() && write.from.is_empty() && write.upserts.is_empty())
-            .then_some(())?;
-        let work = match (write.verb, write.on_violation, write.filter) {
-            (Verb::Insert, OnViolation::Abort | OnViolation::Ignore, _) => {
-                Work::Insert(self.row(write)?, write.on_violation)
+        (write.with.is_empty() && write.from_span.is_none()).then_some(())?;
+        let columns = copied_columns(self.fields(&write.returning)?.iter())?;
+        let action = match (write.verb, &write.upserts[..]) {
+            (Verb::Insert, []) => Action::Insert,
+            (Verb::Insert, [only]) if only.filter.is_none() => {
+                Action::Upsert(self.sets(&only.assignments)?)
             }
-            (Verb::Update, OnViolation::Abort, filter) => {
-                let sets: Vec<Set> =
-                    write.assignments.iter().map(|it| self.set(it)).collect::<Option<_>>()?;
-                are_distinct(sets.iter().map(|set| set.column))?;
-                let is_indexed = |set: &Set| {
-                    let mut parts = table.indexes.iter().flat_map(|index| &index.key);
-                    parts.any(|part| {
-                        table.columns[part.0].field() == table.columns[set.column].field()
-                    })
-                };
-                match filter {
-                    None if !sets.iter().any(is_indexed) => Work::UpdateAll(sets),
-                    filter => Work::Update(self.key(filter?)?, sets),
-                }
+            (Verb::Update, _) if write.on_violation == OnViolation::Abort => {
+                Action::Update(self.sets(&write.assignments)?)
             }
-            (Verb::Delete, _, None) => Work::DeleteAll,
-            (Verb::Delete, _, Some(filter)) => Work::Delete(self.key(filter)?),
+            (Verb::Delete, _) => Action::Delete,
             _ => return None,
         };
-        let returning = copied_columns(self.fields(&write.returning)?.iter())?;
-        let can_return = returning.is_empty() || matches!(work, Work::Update(..) | Work::Delete(_));
-        can_return.then(|| Direct { table: Rc::clone(table), work, returning })
+        let source = match write.filter.and_then(|filter| self.key(filter)) {
+            _ if write.verb == Verb::Insert => Source::Values(self.rows(write)?),
+            Some(key) => Source::Key(key),
+            None => {
+                let moves_keys = matches!(&action, Action::Update(sets)
+                    if sets.iter().any(|set| self.table.is_indexed(set.column)));
+                let arms = write.filter.map_or(Some(vec![Vec::new()]), |it| self.arms(it))?;
+                let mut select = Select::new(self.table, Output::Rows(Vec::new()), arms);
+                select.takes_any_order = !moves_keys && columns.is_empty();
+                Source::Search(select.plan(self.whole.transaction, self.whole.planning)?)
+            }
+        };
+        Some(Direct { table: Rc::clone(self.table), source, action, columns })
     }
 
     /// In a subquery a name may mean a column of the outer table.
@@ -191,22 +198,57 @@ impl OnTable<'_> {
         Some(Key { query: Some(select.plan(self.whole.transaction, self.whole.planning)?), ..key })
     }
 
+    /// In the order of the table's columns, as SQLite's query would give them.
+    fn sets(&self, assignments: &[Assignment]) -> Option<Vec<Set>> {
+        let mut sets: Vec<Set> =
+            assignments.iter().map(|it| self.set(it)).collect::<Option<_>>()?;
+        sets.sort_by_key(|set| set.column);
+        are_distinct(sets.iter().map(|set| set.column)).map(|()| sets)
+    }
+
     fn set(&self, assignment: &Assignment) -> Option<Set> {
         let [name] = assignment.columns[..] else { return None };
         let column = self.table.column(&self.tree.name(name))?;
+        let known = &self.table.columns[column];
         let Node::Binary { left, operator, right } = *self.tree.node(assignment.value) else {
-            return Some(Set { column, sign: None, term: self.term(assignment.value)? });
+            let first = self.operand(assignment.value, column)?;
+            let needs_digits = matches!(first, Operand::Excluded(at)
+                if self.table.columns[at].is_real() && known.is_text());
+            return (!needs_digits).then_some(Set { column, first, second: None });
         };
         let sign = match operator {
             syntax::Operator::Add => 1,
             syntax::Operator::Subtract => -1,
             _ => return None,
         };
-        self.column(left).filter(|read| *read == column)?;
-        Some(Set { column, sign: Some(sign), term: self.term(right)? })
+        let is_number = |at: usize| {
+            let column = &self.table.columns[at];
+            column.is_real() || integer_range(&column.ty).is_some()
+        };
+        let number = |id: ExprId| {
+            let operand = self.operand(id, column);
+            operand.filter(|it| !matches!(it, Operand::Excluded(at) if !is_number(*at)))
+        };
+        is_number(column).then_some(())?;
+        Some(Set { column, first: number(left)?, second: Some((sign, number(right)?)) })
     }
 
-    fn row(&self, write: &Write) -> Option<Vec<Option<Term>>> {
+    /// An operand in the assignment to a column. An autoid may be pending.
+    fn operand(&self, id: ExprId, assigned: usize) -> Option<Operand> {
+        let Node::Column { table, name } = *self.tree.node(id) else {
+            return self.term(id).map(Operand::Term);
+        };
+        let column = self.table.column(&self.tree.name(name))?;
+        (self.table.columns[column].ty != Type::Autoid).then_some(())?;
+        // SQLite has accepted the name, and the statement has no other table.
+        let own = self.tree.name(self.tree[self.source].qualifier()?);
+        match table.filter(|table| !self.tree.is_named(*table, &own)) {
+            Some(_) => Some(Operand::Excluded(column)),
+            None => (column == assigned).then_some(Operand::Old),
+        }
+    }
+
+    fn rows(&self, write: &Write) -> Option<Vec<Vec<Option<Term>>>> {
         let columns: Vec<usize> = match &write.columns {
             Some(names) => names
                 .iter()
@@ -215,11 +257,16 @@ impl OnTable<'_> {
             None => (0..self.table.visible).collect(),
         };
         are_distinct(columns.iter().copied())?;
-        let [only] = self.tree.only_select(write.rows?)?.rows[..] else { return None };
-        let mut row = vec![None; self.table.visible];
-        for (column, value) in columns.into_iter().zip(self.tree.node(only).operands()) {
-            row[column] = Some(self.term(value)?);
-        }
-        Some(row)
+        let row = |values: &ExprId| {
+            let mut row = vec![None; self.table.visible];
+            for (column, value) in columns.iter().zip(self.tree.node(*values).operands()) {
+                row[*column] = Some(self.term(value)?);
+            }
+            Some(row)
+        };
+        let query = &self.tree[write.rows?];
+        let rows = &self.tree.only_select(write.rows?)?.rows;
+        (!rows.is_empty() && query.limit.is_none()).then_some(())?;
+        rows.iter().map(row).collect()
     }
 }

@@ -25,6 +25,8 @@ pub(crate) struct Planning {
     pub(crate) has_group_by: bool,
     pub(crate) has_join: bool,
     pub(crate) has_or: bool,
+    /// See [`Request::takes_any_order`](super::Request::takes_any_order).
+    pub(crate) takes_any_order: bool,
     /// It says `LIMIT`. SQLite tells of that only in some queries on one table.
     has_limit: bool,
     /// The columns whose `min` or `max` the statement takes.

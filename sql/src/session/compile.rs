@@ -7,3 +7,4 @@ mod automatic;
 mod complete;
 mod outdated;
 pub(crate) mod prepare;
+mod writes;

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use quorate::{Confirmation, FreshError, Freshness};
 
+use crate::context::Open;
 use crate::error::engine;
 use crate::session::compile::prepare::Action;
 use crate::session::run::attempts::Attempts;
@@ -46,7 +47,7 @@ impl Session {
         self.freshness = freshness;
     }
 
-    /// What the current statement has to wait for before [`Session::query_confirmed`].
+    /// What the current statement has to wait for before [`Session::call`].
     #[doc(hidden)]
     #[inline]
     pub fn confirm_statement(&self) -> Option<Confirmation> {
@@ -60,10 +61,10 @@ impl Session {
         if self.context.open.borrow().is_some() {
             return None;
         }
-        match &self.connection {
-            Some(connection) => connection.confirm(self.freshness),
+        match self.idle.as_deref() {
+            Some(Open::Own(connection)) => connection.confirm(self.freshness),
             // If the database is closed, the transaction says so.
-            None => self.database.connect_internal().ok()?.confirm(self.freshness),
+            _ => self.database.connect_internal().ok()?.confirm(self.freshness),
         }
     }
 

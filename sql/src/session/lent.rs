@@ -3,6 +3,7 @@
 
 use std::rc::Rc;
 
+use quorate::forks::floats::with_standard_floats;
 use quorate::{Handle, Transaction};
 
 use crate::context::Open;
@@ -47,8 +48,8 @@ impl Session {
         sql: &str,
         params: impl Into<Params<'p>>,
     ) -> Result<Rows<'_>, Error> {
-        let (rows, changed_rows) = self.borrow(transaction, sql, params.into())?;
-        Ok(Rows::new(self, rows, changed_rows))
+        let changed_rows = self.borrow(transaction, sql, params.into())?;
+        Ok(Rows::new(self, changed_rows))
     }
 
     /// As [`Session::query_in`], and gives the number of changed rows.
@@ -58,7 +59,7 @@ impl Session {
         sql: &str,
         params: impl Into<Params<'p>>,
     ) -> Result<u64, Error> {
-        Ok(self.borrow(transaction, sql, params.into())?.1.unwrap_or(0))
+        Ok(self.borrow(transaction, sql, params.into())?.unwrap_or(0))
     }
 
     /// The records that the last [`Session::query_in`] may have updated or deleted.
@@ -73,7 +74,7 @@ impl Session {
         self.context.rowids.emptied.take()
     }
 
-    fn borrow(
+    pub(crate) fn borrow(
         &mut self,
         transaction: &Transaction<'_>,
         sql: &str,
@@ -101,7 +102,7 @@ impl Session {
         let loan = Loan(self, Rc::new(Open::Lent(lent)));
         loan.0.context.open.replace(Some(Rc::clone(&loan.1)));
         loan.0.explicit = Some(Explicit::lent(transaction.access()));
-        loan.0.run_lent(sql, params)
+        with_standard_floats(|| loan.0.run_lent(sql, params))
     }
 
     fn run_lent(&mut self, sql: &str, params: Params<'_>) -> Result<Done, Error> {
@@ -120,14 +121,15 @@ impl Session {
                  transaction",
             ));
         }
-        let rows = self.query(sql, params)?;
-        let (changed_rows, rows) = (rows.changed_rows(), rows.into_vec()?);
+        let changed_rows = self.run(sql, params, true)?;
+        self.gather(None, true)?;
+        self.pass_on_warning();
         if let LastRow::Awaited(handle) = self.context.rowids.last.get() {
             // The session never hears of the commit. The row is inserted also without its number.
             if let Err(error) = unless_refused(self.context.early_autoid(handle)) {
                 self.warn(&format!("the new row gets its autoid only at the commit: {error}"));
             }
         }
-        Ok((rows, changed_rows))
+        Ok(changed_rows)
     }
 }

@@ -6,7 +6,6 @@ use quorate::Freshness;
 use rusqlite::config::DbConfig;
 
 use crate::memory::{self, LIMIT_MIN_BYTES};
-use crate::session::Done;
 use crate::session::compile::prepare::{Action, Prepared};
 use crate::session::confined::only_in_copy;
 use crate::syntax::{Setting, Tree};
@@ -98,11 +97,14 @@ pub(crate) fn compile(tree: &Tree<'_>) -> Result<Option<Prepared>, Error> {
 }
 
 impl Session {
-    pub(crate) fn pragma(&mut self, pragma: Pragma) -> Result<Done, Error> {
-        let answer = |number: u64| Ok((vec![vec![SqlValue::from(number)]], None));
+    fn answer(&mut self, row: &[SqlValue<'_>]) -> Result<(), Error> {
+        self.rows.fill(row.len(), &self.context.interrupt).push_row(row.iter().cloned())
+    }
+
+    pub(crate) fn pragma(&mut self, pragma: Pragma) -> Result<(), Error> {
         match pragma {
             Pragma::Idle([]) => {}
-            Pragma::Idle(row) => return Ok((vec![row.to_vec()], None)),
+            Pragma::Idle(row) => return self.answer(row),
             Pragma::Synced => self.warn(
                 "PRAGMA synchronous has no effect: durability is chosen when the database is \
                  opened",
@@ -119,17 +121,17 @@ impl Session {
                         found.map_or(SqlValue::Null, |(word, _)| (*word).into())
                     }
                 };
-                return Ok((vec![vec![value]], None));
+                return self.answer(&[value]);
             }
             Pragma::SetFreshness(freshness) => self.choose_freshness(freshness)?,
-            Pragma::ForeignKeys(None) => return answer(0),
+            Pragma::ForeignKeys(None) => return self.answer(&[0.into()]),
             Pragma::MemoryLimit(chosen) if self.context.client.get().is_some() => {
                 return match chosen {
-                    None => answer(Allowance::limit_bytes()),
+                    None => self.answer(&[Allowance::limit_bytes().into()]),
                     Some(_) => Err(only_in_copy("PRAGMA memory_limit")),
                 };
             }
-            Pragma::MemoryLimit(None) => return answer(memory::limit_bytes()),
+            Pragma::MemoryLimit(None) => return self.answer(&[memory::limit_bytes().into()]),
             Pragma::MemoryLimit(Some(bytes)) => memory::choose(bytes),
             Pragma::ForeignKeys(Some(is_on)) => {
                 // Temporary tables are SQLite's own, and it keeps their foreign keys.
@@ -144,6 +146,6 @@ impl Session {
                 }
             }
         }
-        Ok((Vec::new(), None))
+        Ok(())
     }
 }

@@ -13,9 +13,10 @@ use quorate::{
     Access, BeginError, CommitOptions, Committed, Handle, Isolation, Savepoint, Transaction,
 };
 
-use crate::context::{Open, Own};
+use crate::connection_cell::ConnectionCell;
+use crate::context::Open;
 use crate::error::engine;
-use crate::interrupt::Check;
+use crate::interrupt::{BUDGET_ROWS, Check};
 use crate::session::run::attempts::Attempts;
 use crate::session::schema::undo::Made;
 use crate::sqlite::Statement;
@@ -110,11 +111,11 @@ impl Session {
             Err(error) => self.begin_reading(error, isolation)?,
         };
         if !self.tables.are_of(open.transaction().dictionary()) {
-            self.connection = Some(open.close());
+            self.close(open);
             return Ok(false);
         }
         self.context.is_used.set(false);
-        self.context.open.replace(Some(Rc::new(open)));
+        self.context.open.replace(Some(open));
         if self.context.client.get().is_some() {
             self.context.with_idle(|transaction| transaction.lift_time_limit());
         }
@@ -127,12 +128,12 @@ impl Session {
         access: Access,
         isolation: Isolation,
         attempts: &mut Attempts,
-    ) -> Result<Open, BeginError> {
-        let connection = match self.connection.take() {
-            Some(connection) => connection,
-            None => self.database.connect_internal().map_err(|_| BeginError::Closed)?,
+    ) -> Result<Rc<Open>, BeginError> {
+        let mut open = match self.idle.take() {
+            Some(idle) => idle,
+            None => Open::new(self.database.connect_internal().map_err(|_| BeginError::Closed)?),
         };
-        let open = Open::begin(connection, access, isolation)?;
+        Open::own(&mut open).begin(access, isolation)?;
         if access == Access::ReadWrite && self.explicit.is_none() {
             attempts.series = open.transaction().will_retry(attempts.series, attempts.losses);
         }
@@ -141,7 +142,11 @@ impl Session {
 
     /// A node that cannot write can still be read, and BEGIN does not say which is wanted.
     #[cold]
-    fn begin_reading(&mut self, error: BeginError, isolation: Isolation) -> Result<Open, Error> {
+    fn begin_reading(
+        &mut self,
+        error: BeginError,
+        isolation: Isolation,
+    ) -> Result<Rc<Open>, Error> {
         let Some(explicit) = &mut self.explicit else { return Err(engine(error)) };
         explicit.cannot_write = Some(error);
         self.begin_engine(Access::ReadOnly, isolation, &mut Attempts::default()).map_err(engine)
@@ -156,29 +161,52 @@ impl Session {
     }
 
     #[inline]
-    pub(crate) fn take_open(&mut self) -> Option<Open> {
+    pub(crate) fn take_open(&mut self) -> Option<Rc<Open>> {
         let open = self.context.open.take()?;
         self.context.uncommitted.borrow_mut().lower_to(0);
         if let Some(explicit) = &mut self.explicit {
             explicit.savepoints.iter_mut().for_each(|mark| mark.engine = None);
         }
-        Some(Rc::into_inner(open).expect("statements are reset before their transaction ends"))
+        Some(open)
     }
 
     #[inline]
     pub(crate) fn rollback_engine(&mut self) {
         if let Some(open) = self.take_open() {
-            self.connection = Some(open.close());
+            self.close(open);
         }
+    }
+
+    /// Rolls back, unless the transaction was taken for its commit, and keeps the connection.
+    #[inline]
+    pub(crate) fn close(&mut self, mut open: Rc<Open>) {
+        Open::own(&mut open).end();
+        self.idle = Some(open);
+    }
+
+    /// Comes before a commit, which no budget can end once it has begun.
+    #[inline]
+    pub(crate) fn prepare_commit(&self) -> Result<(), Error> {
+        let open = self.context.open.borrow();
+        let is_quick = open.as_ref().map(|open| open.transaction()).is_none_or(|transaction| {
+            transaction.writes() == 0
+                || self.has_quick_commits
+                    && transaction.is_commit_small()
+                    && !transaction.is_writer_busy()
+                    && !turns::is_queued(&self.database)
+        });
+        if is_quick { Ok(()) } else { self.context.interrupt.begin_long_work() }
     }
 
     pub(crate) fn commit_engine(&mut self) -> Result<Option<Committed>, Error> {
         if self.context.open.borrow().as_ref().is_some_and(|it| it.transaction().writes() > 0) {
             turns::give_way(&self.database, &self.context.interrupt)?;
         }
-        let Some(open) = self.take_open() else { return Ok(None) };
-        let (connection, result) = open.end(|it| commit(it, self.commit_check.as_mut()));
-        self.connection = Some(connection);
+        let Some(mut open) = self.take_open() else { return Ok(None) };
+        let check = self.commit_check.as_mut();
+        let result = Open::own(&mut open)
+            .with_transaction(|it| commit(it.take().expect("it was open"), check));
+        self.idle = Some(open);
         self.context.rowids.settle(result.as_ref().ok());
         let committed = result?;
         self.last_commit = Some(committed.index);
@@ -203,11 +231,45 @@ impl Session {
             Control::Begin { isolation, is_read_only } => {
                 self.start(isolation, is_read_only, false)
             }
-            Control::Commit => self.end(true),
-            Control::Rollback => self.end(false),
+            Control::Commit => self.prepare_end(true).and_then(|()| self.end(true)),
+            Control::Rollback => self.prepare_end(false).and_then(|()| self.end(false)),
+            // SQLite compiles a statement of its own for each of the others.
+            _ if self.context.interrupt.begin_long_work().is_err() => Err(Error::interrupted()),
             Control::Savepoint(name) => self.savepoint(name),
             Control::Release(name) => self.release(self.depth_of(&name)?),
             Control::RollbackTo(name) => self.rollback_to(self.depth_of(&name)?),
+        }
+    }
+
+    /// Ends a tried `COMMIT` or `ROLLBACK` that would take long, while the transaction is whole.
+    fn prepare_end(&mut self, commits: bool) -> Result<(), Error> {
+        let interrupt = &self.context.interrupt;
+        let writes = self.context.open.borrow().as_ref().map_or(0, |it| it.transaction().writes());
+        let has_more = |it: &Explicit| it.has_written_temporary || !it.made.is_empty();
+        if writes >= BUDGET_ROWS || self.explicit.as_ref().is_some_and(has_more) {
+            interrupt.begin_long_work()?;
+        } else if commits && writes > 0 {
+            // If the snapshot has ended, the commit fails at once.
+            if matches!(self.context.with_idle(|it| it.resume()), Some(Ok(()))) {
+                self.prepare_commit()?;
+            }
+        }
+        interrupt.stop_trying();
+        Ok(())
+    }
+
+    /// An interrupted write ends its transaction, as it does in SQLite.
+    #[cold]
+    pub(crate) fn end_if_interrupted(&mut self, error: Error) -> Error {
+        if error.kind() != ErrorKind::Interrupted
+            || self.context.interrupt.is_trying()
+            || self.explicit.as_ref().is_none_or(|explicit| explicit.is_lent)
+        {
+            return self.follow_sqlite(error);
+        }
+        match self.end(false) {
+            Ok(()) => error.with_note("the transaction was rolled back"),
+            Err(worse) => worse,
         }
     }
 
@@ -312,7 +374,7 @@ impl Session {
     /// Gives the open transaction away with its writes, paused. The caller has waited for
     /// [`Session::confirm_transaction`].
     #[doc(hidden)]
-    pub fn hand_over(&mut self) -> Result<Own, Error> {
+    pub fn hand_over(&mut self) -> Result<ConnectionCell, Error> {
         self.finish();
         let explicit = self.explicit.as_mut().ok_or_else(|| misplaced("no transaction is open"))?;
         if !explicit.made.is_empty()
@@ -333,7 +395,10 @@ impl Session {
         self.explicit.iter().try_for_each(|explicit| self.protect_additions(explicit))?;
         self.context.pause();
         let open = self.take_open().expect("it was begun above");
-        self.end(false).map(|()| open.into_own())
+        let Some(Open::Own(own)) = Rc::into_inner(open) else {
+            unreachable!("no statement runs, and a lent transaction is not handed over")
+        };
+        self.end(false).map(|()| own)
     }
 
     /// Reads in the open transaction, which stays the session's. `None` if it has no snapshot.

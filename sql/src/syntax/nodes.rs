@@ -429,7 +429,10 @@ pub(crate) struct Write {
     /// The rows of an INSERT; none for `DEFAULT VALUES`.
     pub(crate) rows: Option<QueryId>,
     pub(crate) assignments: Vec<Assignment>,
+    /// Empty if the parser has skipped them.
     pub(crate) from: Vec<Join>,
+    /// Without its keyword.
+    pub(crate) from_span: Option<Span>,
     pub(crate) filter: Option<ExprId>,
     /// The first token of `ON CONFLICT` or `RETURNING`, if it has one of them.
     pub(crate) cut: Option<usize>,

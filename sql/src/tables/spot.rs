@@ -61,22 +61,48 @@ impl Spot {
 
     #[inline(always)]
     pub(crate) fn read<'a>(&self, record: &'a Record<'_>) -> Key<'a> {
-        let image = record.in_snapshot().unwrap_or_else(|| record.view().image());
-        if self.null_mask != 0 && image[self.null_at] & self.null_mask != 0 {
+        self.read_image(record.in_snapshot().unwrap_or_else(|| record.view().image()))
+    }
+
+    #[inline(always)]
+    pub(crate) fn read_image<'a>(&self, image: &'a [u8]) -> Key<'a> {
+        if self.is_nullable() && image[self.null_at] & self.null_mask != 0 {
             return Key::Null;
         }
         match self.form {
             Form::Integer | Form::DateTime => {
-                Key::Whole(i64::from_le_bytes(bytes(image, self.at)).into())
+                Key::Whole(i64::from_le_bytes(self.fixed(image)).into())
             }
-            Form::Real => Key::real(f64::from_le_bytes(bytes(image, self.at))),
-            Form::Date => Key::Whole(i32::from_le_bytes(bytes(image, self.at)).into()),
+            Form::Real => Key::real(f64::from_le_bytes(self.fixed(image))),
+            Form::Date => Key::Whole(i32::from_le_bytes(self.fixed(image)).into()),
             Form::Text { header_bytes, start_at } => {
-                let offset = |at| u32::from_le_bytes(bytes(image, at)) as usize;
-                let start = start_at.map_or(0, |at| offset(at as usize));
-                Key::Bytes(&image[header_bytes as usize..][start..offset(self.at)])
+                Key::Bytes(self.text(image, header_bytes, start_at))
             }
         }
+    }
+
+    #[inline(always)]
+    pub(crate) fn is_nullable(&self) -> bool {
+        self.null_mask != 0
+    }
+
+    /// The bytes of a number, whether it is NULL or not.
+    #[inline(always)]
+    pub(crate) fn fixed<const N: usize>(&self, image: &[u8]) -> [u8; N] {
+        bytes(image, self.at)
+    }
+
+    /// The bytes of a text. The numbers are those of [`Form::Text`].
+    #[inline(always)]
+    pub(crate) fn text<'a>(
+        &self,
+        image: &'a [u8],
+        header_bytes: u32,
+        start_at: Option<u32>,
+    ) -> &'a [u8] {
+        let offset = |at| u32::from_le_bytes(bytes(image, at)) as usize;
+        let start = start_at.map_or(0, |at| offset(at as usize));
+        &image[header_bytes as usize..][start..offset(self.at)]
     }
 }
 

@@ -235,15 +235,17 @@ impl<'t> Search<'_, 't> {
             index,
         )
     }
+}
 
+impl<'t> Reading<'t> {
     /// The rows of a range, without most of those that repeat the part behind `prefix`.
-    pub(super) fn distinct(
+    pub(crate) fn distinct(
         &self,
         access: &IndexAccess,
         prefix: &[Value],
         mut span: Span,
     ) -> Result<Source<'t>, Error> {
-        let (reading, access, prefix) = (self.reading(), access.clone(), prefix.to_vec());
+        let (reading, access, prefix) = (self.clone(), access.clone(), prefix.to_vec());
         let mut rows = reading.range(&access, &prefix, &span)?;
         let mut last: Option<Found<'t>> = None;
         Ok(Box::new(std::iter::from_fn(move || {

@@ -102,9 +102,10 @@ impl Range<'_> {
 }
 
 /// A table in a transaction. Unlike a search it may outlast SQLite's call.
+#[derive(Clone)]
 pub(crate) struct Reading<'t> {
     pub(crate) table: Rc<Table>,
-    pub(super) transaction: &'t Transaction<'t>,
+    pub(crate) transaction: &'t Transaction<'t>,
     rows_read: Rc<Cell<u64>>,
 }
 

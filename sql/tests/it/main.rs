@@ -7,6 +7,7 @@ mod declarations;
 mod derived;
 mod direct;
 mod everyday;
+mod executor;
 mod expiry;
 mod isolation;
 mod keys;

@@ -30,7 +30,7 @@ fn shop(sales: u32) -> Session {
     session
 }
 
-/// The answer, and the work for it: the session calls its check once for 1024 rows that a cursor
+/// The answer, and the work for it: the session calls its check once for 512 rows that a cursor
 /// skips, and once for some hundred rows that reach SQLite.
 fn work(session: &mut Session, sql: &str, values: &[SqlValue<'_>]) -> (String, u32) {
     let calls = Arc::new(AtomicU32::new(0));
@@ -51,18 +51,18 @@ fn few_rows_are_read_and_fewer_reach_sqlite() {
         ("WHERE a = 2 AND b > 0", &[], "0", 0),
         ("JOIN customer c ON c.id = b WHERE name LIKE 'c77%'", &[], "30", 0),
         ("JOIN customer c ON c.id = b WHERE name = ?", &["c77".into()], "30", 0),
-        ("WHERE note = ?", &["n7".into()], "1", 2),
-        ("WHERE note IN ('n7', ?)", &["n8".into()], "2", 2),
-        ("WHERE note LIKE ?", &["N%777".into()], "3", 2),
-        ("WHERE day BETWEEN ? AND '2024-03-01'", &["2024-02-28".into()], "3", 2),
-        ("WHERE day = '2024-03-01' GROUP BY note", &[], "1", 2),
+        ("WHERE note = ?", &["n7".into()], "1", 5),
+        ("WHERE note IN ('n7', ?)", &["n8".into()], "2", 5),
+        ("WHERE note LIKE ?", &["N%777".into()], "3", 5),
+        ("WHERE day BETWEEN ? AND '2024-03-01'", &["2024-02-28".into()], "3", 5),
+        ("WHERE day = '2024-03-01' GROUP BY note", &[], "1", 5),
     ];
     for (rest, values, answer, calls) in cases {
         let sql = format!("SELECT count(*) FROM sale {rest}");
         assert_eq!(work(&mut session, &sql, values), (answer.into(), calls), "{sql}");
     }
     let inner = "SELECT count(*) FROM customer CROSS JOIN sale WHERE note = 'n7'";
-    assert_eq!(work(&mut session, inner, &[]), ("100".into(), 4));
+    assert_eq!(work(&mut session, inner, &[]), ("100".into(), 10));
     session.set_interrupt_check(|| true);
     let error = failure(&mut session, "SELECT id FROM sale WHERE note = 'none'");
     assert_eq!(error.kind(), ErrorKind::Interrupted);

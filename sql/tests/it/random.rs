@@ -11,6 +11,7 @@
 #![allow(clippy::print_stdout, reason = "a replay shows its statements")]
 
 mod dice;
+mod executor;
 mod kinds;
 mod plain;
 mod queries;
@@ -63,14 +64,17 @@ fn run(run: Run) {
     let author = Author { dice: &dice, tables: &tables };
     for _ in 0..STATEMENTS {
         let table = dice.pick(&tables[..3]);
-        match dice.below(16) {
+        match dice.below(20) {
             0 => pair.control(dice.pick::<&str>(writes::CONTROL)),
             1..=3 => pair.write(table, &author.write(table)),
+            16 => pair.write(table, &author.plain_write(table)),
             sort => {
                 pair.both(&match sort {
                     ..12 => author.query(),
                     12 => author.rewritten(table),
-                    _ => author.shortcut(),
+                    13..=15 => author.shortcut(),
+                    17 => author.distinct(table),
+                    _ => author.keyed_join(&tables[..3]),
                 });
                 continue;
             }
@@ -95,7 +99,7 @@ fn run_limited(run: Run, types: &[&'static kinds::Kind], dice: &Dice) {
             pair.fill_loose(dice);
         }
         let (id, column) = (dice.below(table.rows.len()), dice.pick(&table.fields()[1..]).quoted());
-        let sql = match dice.below(20) {
+        let sql = match dice.below(24) {
             0 => format!("DELETE FROM a WHERE id = {id}"),
             1 => format!(
                 "UPDATE a SET {column} = (SELECT {column} FROM a ORDER BY id LIMIT 1) \
@@ -104,7 +108,10 @@ fn run_limited(run: Run, types: &[&'static kinds::Kind], dice: &Dice) {
             2 => author.claim(table),
             3..11 => author.plain(table),
             11..14 => author.rewritten(table),
-            _ => author.limited(table),
+            14..20 => author.limited(table),
+            20 => author.plain_write(table),
+            21 => author.distinct(table),
+            _ => author.keyed_join(&tables),
         };
         if is_late || !sql.contains("FROM x") {
             pair.both(&sql);

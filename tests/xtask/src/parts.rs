@@ -357,6 +357,24 @@ pub(crate) const LONG: &[Part] = &[
         ..USUAL
     },
     Part {
+        name: "statements",
+        what: "the instructions of statements from Python, at most their ceilings",
+        inputs: Inputs {
+            built: &["quorate-python"],
+            files: &[
+                "bindings/python/benches/counts.py",
+                "bindings/python/benches/sql.py",
+                "bindings/python/benches/turns.py",
+                "bindings/python/python",
+            ],
+            ..Inputs::NONE
+        },
+        needs_programs: true,
+        system: &[tools::VALGRIND],
+        jobs: &[Job(Computes, "xtask python counts")],
+        ..USUAL
+    },
+    Part {
         name: "doc",
         what: "rustdoc and the manual's site, warnings denied",
         system: &[tools::PYTHON_VENV],

@@ -41,17 +41,21 @@ pub(crate) const PIP_INSTALL: &[&str] = &["install", "--quiet", "--no-compile"];
 /// The programs of `benches/` that `bench NAME` runs.
 const BENCHES: &[&str] = &[
     "claims", "clients", "commits", "compare", "everyday", "frames", "objects", "oltp", "queues",
-    "recipes", "sql", "tpch", "updates", "website",
+    "recipes", "sql", "tpch", "updates", "website", "writes",
 ];
 
 /// Runs the tests: with `shipped` on the package as users have it, with `newest` under other
 /// Pythons. `share`, `examples` and `style` are the jobs into which CI divides them. `bench` runs
 /// the comparison with the alternatives in Python, and `planted` the random deployments on planted
-/// bugs. `decimals` runs random statements against PostgreSQL. Other arguments go to pytest.
+/// bugs. `decimals` runs random statements against PostgreSQL, and `counts` holds the instructions
+/// of statements to their ceilings. Other arguments go to pytest.
 pub(crate) fn run(args: &[String]) -> Result<(), String> {
     let python = chosen_python();
     if args.first().is_some_and(|first| first == "bench") {
         return bench(&Environment::make(&python)?, &args[1..]);
+    }
+    if args == ["counts"] {
+        return counts();
     }
     if args == ["planted"] {
         return planted(&Environment::make(&python)?);
@@ -105,6 +109,37 @@ fn planted(tools: &Environment) -> Result<(), String> {
     tools.run("maturin", &[&develop("dev")[..], &["--features=quorate/planted-bugs"]].concat())?;
     tools.run("python", &["tests/deployments.py", "--planted"])
 }
+
+/// Builds the package as it is shipped, beside the one that the tests use, and counts.
+fn counts() -> Result<(), String> {
+    const PYTHON: &str = "/usr/bin/python3";
+    let version = process::output(Command::new(PYTHON).arg("-V")).unwrap_or_default();
+    let is_known = cfg!(target_arch = "x86_64") && version.trim() == "Python 3.11.2";
+    if !is_known || !tools::VALGRIND.want() {
+        return skipped::note("the counts of statements need valgrind and Debian 12 on x86-64");
+    }
+    let mut build = process::cargo(&["build", "--locked", "--profile=shipped"]);
+    build.args(["-p", "quorate-python"]);
+    let find = if programs::are_built() { Environment::of } else { Environment::make };
+    build.env("PYO3_PYTHON", find(&chosen_python())?.folder.join("bin/python"));
+    process::run(build.env("PYO3_BUILD_EXTENSION_MODULE", "1"))?;
+    let sources = process::root().join("bindings/python");
+    let folder = process::target().join("counted");
+    let mut copy = Command::new(PYTHON);
+    copy.args(["-c", COPY_PACKAGE]).arg(&sources).arg(process::target()).arg(&folder);
+    process::run(&mut copy)?;
+    let mut count = Command::new(PYTHON);
+    count.arg("-B").arg(sources.join("benches/counts.py"));
+    process::run(count.env("PYTHONPATH", folder))
+}
+
+/// Makes a package of the sources and the shipped library.
+const COPY_PACKAGE: &str = "import shutil, sys
+_, sources, target, folder = sys.argv
+shutil.rmtree(folder, ignore_errors=True)
+ignored = shutil.ignore_patterns('*.so')
+shutil.copytree(sources + '/python/quorate', folder + '/quorate', ignore=ignored)
+shutil.copy(target + '/shipped/lib_native.so', folder + '/quorate/_native.abi3.so')";
 
 /// The examples in the docstrings, types, lints and formatting.
 fn style(tools: &Environment) -> Result<(), String> {

@@ -117,7 +117,10 @@ class Callbacks:
         return {name: partial(call, name) for name in self.by_name}
 
 
-class Database:
+_sql = _native.DatabaseBase.sql
+
+
+class Database(_native.DatabaseBase):
     """An open database. Threads may share it; each transaction belongs to one thread.
 
     As a context manager it is closed at the end of the block.
@@ -234,7 +237,14 @@ class Database:
         2
         ['world', 'hello']
         """
-        return Result(*self._native.sql(statement, parameters, freshness))
+        # This stays a function of Python, so that programs can wrap it and mock it as one.
+        if freshness is None:
+            return _sql(self, statement, parameters)
+        return _sql(self, statement, parameters, freshness=freshness)
+
+    def __getstate__(self) -> dict[str, Any]:
+        """For ``copy``, which refuses a class with a native base otherwise."""
+        return vars(self)
 
     def call(
         self,

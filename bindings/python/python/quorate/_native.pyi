@@ -26,6 +26,7 @@ from ._exdb.dictionary import Class, Index
 from ._exdb.keys import WaitingKeys
 from ._exdb.statements import SqlTransaction
 from ._feeds import Filter
+from ._freshness import Freshness
 from ._indexes import IndexOf
 from ._results import Result
 from ._statements import Fetched, Parameters
@@ -67,6 +68,47 @@ class HeldRows:
     def column(self, at: int) -> list[Any]: ...
 
 _Rows: TypeAlias = list[tuple[Any, ...]] | HeldRows
+
+@disjoint_base
+class ResultBase:
+    """The rows and the facts of a statement. A program may assign each fact."""
+
+    #: The names of the columns; none unless the statement is a query or has ``RETURNING``.
+    columns: tuple[str, ...]
+    #: The declared type of each column, such as ``DATE``; None for an expression.
+    types: tuple[str | None, ...]
+    #: How many records the statement inserted, updated or deleted.
+    changes: int
+    #: The integer key or autoid of the last record that the statement inserted.
+    last_id: int | None
+    _rows: _Rows
+    _has_names: bool
+    def __new__(cls, *args: Any, **named: Any) -> Self: ...
+    def scalar(self) -> Any:
+        """The first value of the first row; None without rows."""
+    def __len__(self) -> int: ...
+    def __iter__(self) -> Iterator[Any]: ...
+    @overload
+    def __getitem__(self, at: int, /) -> Any: ...
+    @overload
+    def __getitem__(self, at: slice, /) -> list[Any]: ...
+
+@disjoint_base
+class DatabaseBase:
+    """The methods of a database that are too frequent for a frame of Python."""
+    def __new__(cls, *args: Any, **named: Any) -> Self: ...
+    def sql(
+        self,
+        statement: str,
+        parameters: Parameters | None = None,
+        *,
+        freshness: Freshness | int | None = None,
+    ) -> Result:
+        """Runs one SQL statement as a transaction of its own, and returns all its rows.
+
+        ``parameters`` is a sequence for ``?``, or a mapping for ``:name``. A statement that writes
+        is retried after a conflict. For several statements use ``tx.sql`` or ``quorate.dbapi``.
+        ``freshness`` is as for ``transaction``."""
 
 def result_columns(rows: _Rows, names: Sequence[str], types: Sequence[str | None]) -> Columns: ...
 def plain_column(rows: _Rows, at: int) -> Columns | None: ...
@@ -136,9 +178,6 @@ class StatusServer:
     def __enter__(self) -> StatusServer: ...
     def __exit__(self, *_exception: object) -> None: ...
 
-# Names and declared types of the columns, the rows, the changed rows, the last inserted id.
-_Answer: TypeAlias = tuple[tuple[str, ...], tuple[str | None, ...], _Rows, int | None, Any]
-
 _Outcome = TypeVar("_Outcome", covariant=True)
 _Record = TypeVar("_Record")
 _Key = TypeVar("_Key")
@@ -175,12 +214,21 @@ class Statement:
     def is_query(self) -> bool: ...
     def start(
         self, may_block: bool, limit: float | None
-    ) -> Ticket[_Answer | Literal[False]] | _Answer | Literal[False] | None: ...
-    def finish(self) -> _Answer: ...
+    ) -> Ticket[Result | Literal[False]] | Result | Literal[False] | None: ...
+    def finish(self) -> Result: ...
 
 @disjoint_base
 class SqlCursor:
+    #: The connection that has made the cursor.
+    connection: Any
     def __new__(cls, *args: Any, **named: Any) -> Self: ...
+    def execute(self, operation: str, parameters: Parameters | None = None) -> Self:
+        """Runs one statement, with a sequence for ``?`` or a mapping for ``:name``."""
+    def fetchone(self) -> Any:
+        """The next row, or None."""
+    def fetchall(self) -> list[Any]:
+        """All rows that are left."""
+    def __iter__(self) -> Self: ...
     def __next__(self) -> Any: ...
     def _execute(self, session: SqlSession, statement: str, parameters: object) -> None: ...
     def _execute_in(
@@ -272,9 +320,6 @@ class Database:
     def status(self, promptly: bool = False) -> Status | None: ...
     def health(self, promptly: bool = False) -> Health: ...
     def guest_status(self) -> GuestStatus | None: ...
-    def sql(
-        self, statement: str, parameters: object, freshness: str | int | None = None
-    ) -> _Answer: ...
     def statistics(self, promptly: bool = False) -> Statistics: ...
     def backup(
         self, path: str | PathLike[str], since: int | None = None, key: object = None

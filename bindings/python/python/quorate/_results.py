@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import logging
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from datetime import UTC, datetime
 from functools import lru_cache
 from importlib import import_module
 from operator import itemgetter
-from typing import Any, overload
+from typing import Any
 
 from . import _native
 from ._errors import UsageError
@@ -22,7 +22,7 @@ _WIDTH_SHOWN = 40
 _ROWS_FOR_ARROW = 2000
 
 
-class Result(Sequence[Any]):
+class Result(_native.ResultBase, Sequence[Any]):
     """All rows of a statement, as a sequence. It stays valid after the transaction and the database
     are closed.
 
@@ -30,7 +30,7 @@ class Result(Sequence[Any]):
     """
 
     __module__ = "quorate"
-    __slots__ = ("columns", "types", "changes", "last_id", "_rows")
+    __slots__ = ()
 
     def __init__(
         self,
@@ -40,13 +40,9 @@ class Result(Sequence[Any]):
         changes: int | None,
         last_id: int | None,
     ) -> None:
-        #: The names of the columns; none unless the statement is a query or has ``RETURNING``.
         self.columns = columns
-        #: The declared type of each column, such as ``DATE``; None for an expression.
         self.types = types
-        #: How many records the statement inserted, updated or deleted.
         self.changes = changes or 0
-        #: The integer key or autoid of the last record that the statement inserted.
         self.last_id = last_id
         self._rows = rows
         if "fastapi" in sys.modules:
@@ -57,6 +53,14 @@ class Result(Sequence[Any]):
         rows = self._rows
         if not isinstance(rows, list):
             rows = self._rows = rows.take(len(rows))
+        return rows
+
+    def _named(self) -> list[Any]:
+        """The rows with the names of ``columns``, which a program may have assigned."""
+        rows = self._tuples()
+        if not self._has_names:
+            rows = self._rows = [*map(row_type(self.columns), rows)]
+            self._has_names = True
         return rows
 
     def _first(self, count: int) -> list[tuple[Any, ...]]:
@@ -74,10 +78,7 @@ class Result(Sequence[Any]):
 
     def scalar(self) -> Any:
         """The first value of the first row; None without rows."""
-        rows = self._rows
-        if not isinstance(rows, list):
-            rows = rows.take(1)
-        return rows[0][0] if rows else None
+        return _native.ResultBase.scalar(self)
 
     def dicts(self) -> list[dict[str, Any]]:
         """Each row as a dict. The columns must have different names."""
@@ -92,7 +93,7 @@ class Result(Sequence[Any]):
         """A ``pandas.DataFrame``."""
         pandas = import_module("pandas")
         if len(self) < _ROWS_FOR_ARROW:
-            return pandas.DataFrame(self._tuples(), columns=list(self.columns))
+            return pandas.DataFrame([*map(tuple, self._tuples())], columns=list(self.columns))
         columns = {at: self._for_pandas(pandas, at) for at in range(len(self.columns))}
         frame = pandas.DataFrame(columns, copy=False)
         frame.columns = list(self.columns)  # two may have one name
@@ -142,22 +143,9 @@ class Result(Sequence[Any]):
                 f"the columns {self.columns} contain a duplicate name. Rename one with AS"
             )
 
-    def __len__(self) -> int:
-        return len(self._rows)
-
-    def __iter__(self) -> Iterator[Any]:
-        return map(row_type(self.columns), self._tuples())
-
-    @overload
-    def __getitem__(self, at: int) -> Any: ...
-    @overload
-    def __getitem__(self, at: slice) -> list[Any]: ...
-    def __getitem__(self, at: int | slice) -> Any:
-        named, rows = row_type(self.columns), self._tuples()
-        return [*map(named, rows[at])] if isinstance(at, slice) else named(rows[at])
-
     def __reduce__(self) -> tuple[Any, ...]:
-        return Result, (self.columns, self.types, self._tuples(), self.changes, self.last_id)
+        rows = [*map(tuple, self._tuples())]
+        return Result, (self.columns, self.types, rows, self.changes, self.last_id)
 
     def __repr__(self) -> str:
         if not self.columns:

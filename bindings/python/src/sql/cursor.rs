@@ -5,6 +5,9 @@
 
 use std::sync::Arc;
 
+use pyo3::exceptions::PyAttributeError;
+use pyo3::gc::{PyTraverseError, PyVisit};
+use pyo3::intern;
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyList, PyTuple};
 use quorate::forks::locks::{Mutex, MutexGuard};
@@ -13,6 +16,7 @@ use quorate_sql::Batch;
 use super::session::{SqlSession, in_use, misuse};
 use super::shape::Shape;
 use super::values::{Given, LastId, Outcome, rows_per_turn};
+use crate::shortcuts::Slot;
 use crate::waiting::yield_gil;
 
 /// The rows that `execute` makes at once, and the most of a later batch.
@@ -25,7 +29,12 @@ pub(super) type Aside = Mutex<Option<PyResult<Batch>>>;
 /// The part of a cursor of SQL that holds its rows.
 #[pyclass(frozen, subclass, module = "quorate._native")]
 #[derive(Default)]
-pub(crate) struct SqlCursor(Mutex<Fetched>);
+pub(crate) struct SqlCursor {
+    fetched: Mutex<Fetched>,
+    connection: Slot<PyAny>,
+    /// The connection's `_session`, once a statement has asked for it.
+    session: Slot<SqlSession>,
+}
 
 #[derive(Default)]
 struct Fetched {
@@ -52,15 +61,57 @@ impl SqlCursor {
         SqlCursor::default()
     }
 
+    /// The connection that has made the cursor.
+    #[getter]
+    fn connection<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
+        let missing = || PyAttributeError::new_err("the cursor has no attribute 'connection'");
+        self.connection.get(py).ok_or_else(missing)
+    }
+
+    #[setter]
+    fn set_connection(&self, connection: Bound<'_, PyAny>) {
+        self.session.set(connection.py(), None);
+        self.connection.set(connection.py(), Some(connection));
+    }
+
+    /// Runs one statement, with a sequence for ``?`` or a mapping for ``:name``.
+    #[pyo3(signature = (operation, parameters=None))]
+    fn execute<'py>(
+        slf: &Bound<'py, Self>,
+        operation: &str,
+        parameters: Option<&Bound<'py, PyAny>>,
+    ) -> PyResult<Bound<'py, Self>> {
+        let session = slf.get().session.get(slf.py()).map_or_else(|| SqlCursor::look(slf), Ok)?;
+        match slf.get()._execute(&session, operation, parameters) {
+            Ok(()) => Ok(slf.clone()),
+            Err(raised) => Err(SqlCursor::translated(slf, raised)),
+        }
+    }
+
+    /// The next row, or None.
+    fn fetchone<'py>(slf: &Bound<'py, Self>) -> PyResult<Option<Bound<'py, PyAny>>> {
+        SqlCursor::_one(slf)
+    }
+
+    /// All rows that are left.
+    fn fetchall<'py>(slf: &Bound<'py, Self>) -> PyResult<Bound<'py, PyList>> {
+        SqlCursor::_take(slf, None)
+    }
+
+    #[inline]
     fn _execute(
         &self,
         session: &Bound<'_, SqlSession>,
         statement: &str,
-        parameters: &Bound<'_, PyAny>,
+        parameters: Option<&Bound<'_, PyAny>>,
     ) -> PyResult<()> {
-        let (py, given) = (session.py(), Given::new(parameters));
+        let mut given = Given::default();
+        let read = given.read(parameters);
         let mut fetched = self.cleared(session)?;
-        let (outcome, aside) = session.get().execute(py, statement, given?, FIRST_ROWS)?;
+        read?;
+        let (py, rows) = (session.py(), &mut fetched.batch);
+        let ran = session.get().execute(py, statement, &mut given, FIRST_ROWS, rows);
+        let (outcome, aside) = ran.inspect_err(|_| fetched.batch.clear())?;
         fetched.show(outcome);
         fetched.aside = aside;
         Ok(())
@@ -74,8 +125,13 @@ impl SqlCursor {
         statement: &str,
         parameters: &Bound<'_, PyAny>,
     ) -> PyResult<()> {
-        let outcome = session.get().execute_in(transaction, statement, Given::new(parameters)?)?;
-        self.cleared(session)?.show(outcome);
+        let mut given = Given::default();
+        given.read(Some(parameters))?;
+        let mut rows = Batch::default();
+        let outcome = session.get().execute_in(transaction, statement, &mut given, &mut rows)?;
+        let mut fetched = self.cleared(session)?;
+        fetched.batch = rows;
+        fetched.show(outcome);
         Ok(())
     }
 
@@ -135,16 +191,40 @@ impl SqlCursor {
         Ok(())
     }
 
+    fn __iter__(slf: Bound<'_, Self>) -> Bound<'_, Self> {
+        slf
+    }
+
     fn __next__<'py>(slf: &Bound<'py, Self>) -> PyResult<Option<Bound<'py, PyAny>>> {
         SqlCursor::_one(slf)
+    }
+
+    fn __traverse__(&self, visit: PyVisit<'_>) -> Result<(), PyTraverseError> {
+        self.connection.traverse(&visit)?;
+        self.session.traverse(&visit)
+    }
+
+    fn __clear__(&self, py: Python<'_>) {
+        self.connection.set(py, None);
+        self.session.set(py, None);
     }
 }
 
 impl SqlCursor {
-    fn lock(&self, py: Python<'_>) -> PyResult<MutexGuard<'_, Fetched>> {
-        self.0.try_lock().ok_or_else(|| in_use(py))
+    fn look<'py>(slf: &Bound<'py, Self>) -> PyResult<Bound<'py, SqlSession>> {
+        let py = slf.py();
+        let connection = slf.getattr(intern!(py, "connection"))?;
+        let session = connection.getattr(intern!(py, "_session"))?.cast_into::<SqlSession>()?;
+        slf.get().session.set(py, Some(session.clone()));
+        Ok(session)
     }
 
+    #[inline]
+    fn lock(&self, py: Python<'_>) -> PyResult<MutexGuard<'_, Fetched>> {
+        self.fetched.try_lock().ok_or_else(|| in_use(py))
+    }
+
+    #[inline]
     fn cleared(&self, session: &Bound<'_, SqlSession>) -> PyResult<MutexGuard<'_, Fetched>> {
         let mut fetched = self.lock(session.py())?;
         fetched.expect_open(session.py(), Some(session.get()))?;
@@ -156,7 +236,6 @@ impl SqlCursor {
         Ok(fetched)
     }
 
-    /// The subclass chooses the exception, in its method `_sql_raise`.
     #[inline]
     fn fetch<R>(
         slf: &Bound<'_, Self>,
@@ -171,7 +250,13 @@ impl SqlCursor {
             }
             take(&mut fetched)
         });
-        taken.map_err(|raised| slf.call_method1("_sql_raise", (&raised,)).err().unwrap_or(raised))
+        taken.map_err(|raised| SqlCursor::translated(slf, raised))
+    }
+
+    /// The subclass chooses the exception, in its method `_sql_raise`.
+    #[cold]
+    fn translated(slf: &Bound<'_, Self>, raised: PyErr) -> PyErr {
+        slf.call_method1("_sql_raise", (&raised,)).err().unwrap_or(raised)
     }
 }
 
@@ -185,10 +270,10 @@ impl Fetched {
     }
 
     #[inline]
-    fn show(&mut self, Outcome { shape, batch, changes, last_id, .. }: Outcome) {
+    fn show(&mut self, Outcome { shape, changes, last_id, .. }: Outcome) {
         self.shape = Some(shape).filter(|shape| !shape.columns.is_empty());
-        self.count = changes.or(self.shape.as_ref().map(|_| batch.rows() as u64));
-        (self.batch, self.last_id) = (batch, last_id);
+        self.count = changes.or(self.shape.as_ref().map(|_| self.batch.rows() as u64));
+        self.last_id = last_id;
     }
 
     #[inline]
@@ -200,12 +285,16 @@ impl Fetched {
         while self.at == self.batch.rows() {
             // All at once count against the limit on SQL's memory.
             let most = (!wants_all).then_some((self.at * 4).clamp(FIRST_ROWS, BATCH_ROWS));
-            (self.batch, self.at) = (Batch::default(), 0);
+            self.batch.clear();
+            self.at = 0;
+            if self.aside.is_none() && self.last.is_none() {
+                return Ok(None);
+            }
             let Some(batch) = self.more(py, most)? else { return Ok(None) };
             self.batch = batch;
         }
         self.at += 1;
-        self.shape.as_ref().map(|shape| shape.named(py, &self.batch, self.at - 1)).transpose()
+        self.shape.as_ref().map(|shape| shape.row(py, &self.batch, self.at - 1)).transpose()
     }
 
     fn more(&mut self, py: Python<'_>, most: Option<usize>) -> PyResult<Option<Batch>> {
@@ -220,7 +309,9 @@ impl Fetched {
 
     #[inline]
     fn discard(&mut self) {
-        (self.batch, self.at, self.last) = (Batch::default(), 0, None);
+        self.batch.clear();
+        self.at = 0;
+        self.last = None;
         self.abandon();
     }
 

@@ -1,6 +1,6 @@
 //! Single statements of tasks and greenlets, whose commits are tickets.
 //!
-//! A statement on one row runs in the event loop's thread, and any other in a thread of the
+//! A statement is tried in the event loop's thread, and a long one runs in a thread of the
 //! package. Neither waits there for its commit. Whatever must wait before it, such as a change of
 //! the schema or a statement that has to take its turn, is left to the blocking form.
 
@@ -10,11 +10,12 @@ use std::sync::{Arc, OnceLock};
 use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
 use quorate::{CommitError, CommitOptions, Committed, Freshness};
-use quorate_sql::{Deferred, Error, ErrorKind, Incomplete};
+use quorate_sql::{Batch, Call, Deferred, Error, ErrorKind, Incomplete};
 
+use super::ResultBase;
 use super::running::{self, Interrupter, Job, Watched};
-use super::shape::{Inserts, Kind, Shape};
-use super::values::{Answer, Given, LastId, Outcome};
+use super::shape::{Kind, Shape};
+use super::values::{Given, LastId, Outcome};
 use crate::database::Database;
 use crate::errors::{OrRaise, Raise};
 use crate::freshness;
@@ -30,9 +31,9 @@ const STARTS_MAX: usize = 3;
 pub(crate) struct Statement {
     database: Py<Database>,
     text: String,
-    given: Given,
+    given: Given<'static>,
     /// In place of `given` if that has decimals, from the first start on.
-    settled: OnceLock<Given>,
+    settled: OnceLock<Given<'static>>,
     interrupter: Interrupter,
     freshness: Option<Freshness>,
     /// The node has caught up since the statement was given.
@@ -41,7 +42,7 @@ pub(crate) struct Statement {
 
 /// The state of a statement after its run.
 enum Ran {
-    Query(Outcome),
+    Query(Outcome, Batch),
     Write(Deferred, Arc<Shape>),
     /// It lost a conflict that this node knew of.
     Lost,
@@ -57,7 +58,12 @@ impl Statement {
         parameters: &Bound<'_, PyAny>,
         freshness: Option<&Bound<'_, PyAny>>,
     ) -> PyResult<Self> {
-        Ok(Statement::of(database, text, Given::new(parameters)?, freshness::parse(freshness)?))
+        Ok(Statement::of(
+            database,
+            text,
+            Given::copies_of(parameters)?,
+            freshness::parse(freshness)?,
+        ))
     }
 
     /// Ends a run that takes long, also one that begins only later.
@@ -98,8 +104,8 @@ impl Statement {
     }
 
     /// Runs the statement to its end in this thread.
-    fn finish<'py>(&self, py: Python<'py>) -> PyResult<Answer<'py>> {
-        super::run_job(py, self.database.get(), self.job())
+    fn finish<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
+        super::run_job(py, self.database.get(), &self.job(), &mut self.given().to_owned())
     }
 }
 
@@ -107,7 +113,7 @@ impl Statement {
     fn of(
         database: Py<Database>,
         text: String,
-        given: Given,
+        given: Given<'static>,
         freshness: Option<Freshness>,
     ) -> Statement {
         Statement {
@@ -121,14 +127,13 @@ impl Statement {
         }
     }
 
-    fn given(&self) -> &Given {
+    fn given(&self) -> &Given<'static> {
         self.settled.get().unwrap_or(&self.given)
     }
 
     fn job(&self) -> Job<'_> {
         Job {
             statement: &self.text,
-            given: self.given().clone(),
             interrupter: Some(self.interrupter.clone()),
             is_pooled: true,
             most: None,
@@ -152,30 +157,29 @@ impl Statement {
         watched.session.set_freshness(self.freshness);
         let shape = watched.compile(py, &self.text)?;
         if !self.given().is_settled() {
-            let mut settled = self.given.clone();
+            let mut settled = self.given.to_owned();
             settled.settle(py, &shape)?;
             self.settled.get_or_init(|| settled);
         }
-        if !may_block && !self.is_brief(watched) {
-            return Ok(Ran::NotHere);
-        }
-        match shape.kind {
-            Kind::Query => running::run(py, database, place, &shape, self.job()).map(Ran::Query),
+        let mut rows = Batch::default();
+        let outcome = match shape.kind {
+            Kind::Query if may_block => {
+                let job = (&self.job(), &mut self.given().to_owned());
+                Some(running::run(py, database, place, &shape, job, &mut rows)?)
+            }
+            Kind::Query => {
+                let tried = watched.execute(&self.text, self.given(), Call::default(), &mut rows);
+                watched.conclude(py, &self.text, tried)?
+            }
             Kind::Write => {
                 let interrupter = Some(self.interrupter.clone());
                 let write = |watched: &mut Watched| self.write(watched, may_block, options);
-                watched.detached(py, &self.text, interrupter, write).map(|it| match it {
-                    Some(deferred) => Ran::Write(deferred, shape),
-                    None => Ran::Lost,
-                })
+                let deferred = watched.detached(py, &self.text, interrupter, write)?;
+                return Ok(deferred.map_or(Ran::Lost, |deferred| Ran::Write(deferred, shape)));
             }
-            _ => Ok(Ran::NotHere),
-        }
-    }
-
-    fn is_brief(&self, Watched { session, .. }: &Watched) -> bool {
-        let Some(values) = self.given().positional() else { return false };
-        session.is_brief(values) || session.is_brief_until_commit(values)
+            _ => None,
+        };
+        Ok(outcome.map_or(Ran::NotHere, |outcome| Ran::Query(outcome, rows)))
     }
 
     /// None after a conflict.
@@ -192,7 +196,7 @@ impl Statement {
             (is_wanted && (may_block || self.database.get().is_commit_brief(tx))).then_some(options)
         };
         let deferred = self.given().with_params(|params| {
-            watched.session.write_deferred(&self.text, params, is_fresh, may_submit)
+            watched.session.write_deferred(&self.text, params, is_fresh, may_block, may_submit)
         });
         match deferred {
             Err(error) if error.kind() == ErrorKind::Conflict => Ok(None),
@@ -206,7 +210,9 @@ impl Statement {
         let ticket = match ran {
             Ran::NotHere | Ran::Write(Deferred::Declined, _) => return Ok(None),
             Ran::Lost => return false.into_py_any(py).map(Some),
-            Ran::Query(outcome) => return outcome.into_python(py)?.into_py_any(py).map(Some),
+            Ran::Query(outcome, mut rows) => {
+                return Ok(Some(ResultBase::of(py, outcome, &mut rows)?.unbind()));
+            }
             Ran::Write(Deferred::Submitted(underway, incomplete), shape) => {
                 Ticket::of(database, underway, move |py, outcome| {
                     owned.get().complete(py, incomplete, shape, outcome)
@@ -238,39 +244,31 @@ impl Statement {
             outcome => outcome.or_raise(py)?,
         };
         let database = self.database.get();
-        let completed = database.sessions.lend(|place| {
+        let mut completed = database.sessions.lend(|place| {
             let session = &mut Watched::at(py, database, place)?.session;
             let completed = self
                 .given()
                 .with_params(|params| session.complete(&self.text, params, incomplete, &committed));
             completed.map_err(|error| (error, &*self.text)).or_raise(py)
         })?;
-        let has_inserted = match shape.inserts {
-            Inserts::None => false,
-            Inserts::Some => completed.is_last_rowid_new,
-            Inserts::All => true,
-        };
-        let last_id = completed.last_rowid.filter(|_| has_inserted && completed.changed_rows > 0);
         let outcome = Outcome {
             shape,
-            batch: completed.rows,
             goes_on: false,
             changes: Some(completed.changed_rows),
-            last_id: last_id.map(LastId::Known),
+            last_id: completed.last_rowid.map(LastId::Known),
         };
-        outcome.into_python(py)?.into_py_any(py)
+        ResultBase::of(py, outcome, &mut completed.rows).map(Bound::unbind)
     }
 }
 
 /// Runs a statement for a greenlet, which awaits the commit of a write to one row on its hub.
-pub(crate) fn run_on_hub<'py>(
+pub(super) fn run_on_hub<'py>(
     database: &Bound<'py, Database>,
     text: &str,
-    parameters: &Bound<'py, PyAny>,
+    given: Given<'static>,
     freshness: Option<Freshness>,
-) -> PyResult<Answer<'py>> {
+) -> PyResult<Bound<'py, PyAny>> {
     let py = database.py();
-    let given = Given::new(parameters)?;
     let statement = Statement::of(database.clone().unbind(), text.to_owned(), given, freshness);
     // Not by a ticket, whose interruption is taken for that of a commit.
     freshness::wait(py, database.get().confirm(py, freshness)?)?;
@@ -283,8 +281,8 @@ pub(crate) fn run_on_hub<'py>(
                 Err(raised)
             })??;
         }
-        if answer.is_truthy(py)? {
-            return answer.bind(py).extract();
+        if answer.bind(py).is_instance_of::<ResultBase>() {
+            return Ok(answer.into_bound(py));
         }
     }
     statement.get().finish(py)

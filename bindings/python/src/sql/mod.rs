@@ -8,9 +8,11 @@
 //!   `close` that succeeds finds every session, and ends it. A ticket counts as a token.
 
 mod cursor;
+mod database;
 mod deferred;
 mod errors;
 mod held;
+mod result;
 mod running;
 mod session;
 mod shape;
@@ -19,24 +21,26 @@ mod values;
 use std::sync::Weak;
 
 use pyo3::prelude::*;
-use pyo3::sync::PyOnceLock;
 use quorate::Freshness;
 use quorate::forks::locks::Mutex;
+use quorate_sql::Batch;
 
 pub(crate) use self::cursor::SqlCursor;
+pub(crate) use self::database::DatabaseBase;
 pub(crate) use self::deferred::Statement;
 pub(crate) use self::held::HeldRows;
+pub(crate) use self::result::ResultBase;
 pub(crate) use self::running::Interrupter;
 use self::running::{Job, Watched};
 use self::session::Held;
 pub(crate) use self::session::SqlSession;
 use self::shape::Kind;
-pub(crate) use self::values::Answer;
-use self::values::Given;
+use self::values::{Given, Outcome};
 use crate::callers::is_greenlet;
 use crate::database::Database;
 use crate::errors::error;
 use crate::procedures::is_one_running;
+use crate::shortcuts::Exclusive;
 use crate::transaction::Transaction;
 
 /// How many sessions a pool keeps: as many as `quorate.aio` runs at once.
@@ -54,6 +58,8 @@ pub(crate) struct Sessions {
     /// For new connections. Making a session takes as long as a hundred short queries.
     #[allow(clippy::vec_box, reason = "as above")]
     spare: Mutex<Vec<Box<Watched>>>,
+    /// The buffer for the rows of a statement, until they have become Python's.
+    rows: Exclusive<Batch>,
 }
 
 impl Sessions {
@@ -81,6 +87,18 @@ impl Sessions {
         }
     }
 
+    /// Makes the `Result` of a statement that `run` runs. No session is held by then.
+    #[inline]
+    fn result<'py>(
+        &self,
+        py: Python<'py>,
+        run: impl FnOnce(&mut Batch) -> PyResult<Outcome>,
+    ) -> PyResult<Bound<'py, PyAny>> {
+        let (mut shared, mut own) = (self.rows.take(py), None);
+        let rows = shared.as_deref_mut().unwrap_or_else(|| own.insert(Batch::default()));
+        ResultBase::of(py, run(rows)?, rows)
+    }
+
     /// Lends the place of a session. The caller's token keeps the node alive, so no drop waits.
     #[inline]
     fn lend<R>(&self, work: impl FnOnce(&mut Option<Box<Watched>>) -> R) -> R {
@@ -95,32 +113,53 @@ impl Sessions {
 }
 
 /// Runs one statement as a transaction of its own, on a session of the pool.
-pub(crate) fn run_pooled<'py>(
+#[inline]
+fn run_pooled<'py>(
     database: &Bound<'py, Database>,
     statement: &str,
-    parameters: &Bound<'py, PyAny>,
+    parameters: Option<&Bound<'py, PyAny>>,
     freshness: Option<Freshness>,
-) -> PyResult<Answer<'py>> {
-    let py = parameters.py();
+) -> PyResult<Bound<'py, PyAny>> {
+    let py = database.py();
+    let mut given = Given::default();
+    given.read(parameters)?;
     if database.get().has_slow_commits && is_greenlet(py)? {
-        return deferred::run_on_hub(database, statement, parameters, freshness);
+        return deferred::run_on_hub(database, statement, given.to_owned(), freshness);
     }
-    let given = Given::new(parameters)?;
-    let job = Job { statement, given, is_pooled: true, freshness, ..Job::default() };
-    run_job(py, database.get(), job)
+    let job = Job { statement, is_pooled: true, freshness, ..Job::default() };
+    run_job(py, database.get(), &job, &mut given)
 }
 
 #[inline]
-fn run_job<'py>(py: Python<'py>, database: &Database, job: Job<'_>) -> PyResult<Answer<'py>> {
+fn run_job<'py>(
+    py: Python<'py>,
+    database: &Database,
+    job: &Job<'_>,
+    given: &mut Given<'_>,
+) -> PyResult<Bound<'py, PyAny>> {
+    database.sessions.result(py, |rows| {
+        let token = database.take(py)?;
+        let outcome = run_on_pool(py, database, (job, given), rows);
+        database.give_back(token);
+        outcome
+    })
+}
+
+#[inline]
+fn run_on_pool(
+    py: Python<'_>,
+    database: &Database,
+    (job, given): (&Job<'_>, &mut Given<'_>),
+    rows: &mut Batch,
+) -> PyResult<Outcome> {
     let statement = job.statement;
-    let token = database.take(py)?;
-    let outcome = database.sessions.lend(|place| {
+    database.sessions.lend(|place| {
         let watched = Watched::at(py, database, place)?;
         watched.session.set_freshness(job.freshness);
         let shape = watched.compile(py, statement)?;
         let thing = match shape.kind {
             Kind::Query | Kind::Write | Kind::Schema => {
-                return running::run(py, database, place, &shape, job);
+                return running::run(py, database, place, &shape, (job, given), rows);
             }
             Kind::Temporary => "temporary table or view",
             Kind::Freshness => {
@@ -135,9 +174,7 @@ fn run_job<'py>(py: Python<'py>, database: &Database, job: Job<'_>) -> PyResult<
              Use quorate.dbapi.connect(db)"
         );
         Err(error(py, "SqlRefusedError", message))
-    });
-    database.give_back(token);
-    outcome?.into_python(py)
+    })
 }
 
 /// Runs one statement in a transaction of objects, and gives its `Result`.
@@ -146,13 +183,16 @@ pub(crate) fn run_in<'py>(
     statement: &str,
     parameters: Option<&Bound<'py, PyAny>>,
 ) -> PyResult<Bound<'py, PyAny>> {
-    static RESULT: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
     let (py, database) = (transaction.py(), transaction.get().database.get());
-    let given = parameters.map(Given::new).transpose()?.unwrap_or_default();
+    let mut given = Given::default();
+    given.read(parameters)?;
     // An open transaction stands in for the token, unless it is a procedure's.
     transaction.get().inside(py, |_| ())?;
-    let token = is_one_running().then(|| database.take(py)).transpose()?;
-    let outcome = database.sessions.lend(|it| running::run_in(transaction, it, statement, given));
-    token.into_iter().for_each(|token| database.give_back(token));
-    RESULT.import(py, "quorate._results", "Result")?.call1(outcome?.into_python(py)?)
+    database.sessions.result(py, |rows| {
+        let token = is_one_running().then(|| database.take(py)).transpose()?;
+        let run = |place: &mut _| running::run_in(transaction, place, statement, &mut given, rows);
+        let outcome = database.sessions.lend(run);
+        token.into_iter().for_each(|token| database.give_back(token));
+        outcome
+    })
 }

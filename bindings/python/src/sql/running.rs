@@ -1,10 +1,11 @@
 //! Running one statement while other threads run and Ctrl-C is heard.
 //!
-//! A statement runs in the caller's thread, and without the interpreter unless it is brief. In the
-//! main thread, the only one that Python gives signals to, SQLite's progress callback and the wait
-//! for a commit look for them. Other waits for a cluster cannot, so the main thread hands such a
-//! statement to a helper thread, and looks for signals meanwhile. A greenlet hands over every one
-//! that [`deferred`](super::deferred) does not run.
+//! A statement is first tried with the interpreter held, within the session's budget. If it needs
+//! more, it runs again in the caller's thread without the interpreter. In the main thread, the
+//! only one that Python gives signals to, SQLite's progress callback and the wait for a commit look
+//! for them. Other waits for a cluster cannot, so the main thread hands such a statement to a
+//! helper thread, and looks for signals meanwhile. A greenlet hands over every one that
+//! [`deferred`](super::deferred) does not run.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,9 +14,9 @@ use std::time::{Duration, Instant};
 use pyo3::prelude::*;
 use quorate::Freshness;
 use quorate::forks::locks::Mutex;
-use quorate_sql::{Error, ErrorKind, Session};
+use quorate_sql::{Batch, Call, Error, ErrorKind, Session};
 
-use super::shape::{Inserts, Kind, Shape};
+use super::shape::{Kind, Shape};
 use super::values::{Given, LastId, Outcome};
 use crate::callers::{is_greenlet, is_main_thread};
 use crate::database::Database;
@@ -49,7 +50,6 @@ impl Interrupter {
 #[derive(Default)]
 pub(super) struct Job<'s> {
     pub(super) statement: &'s str,
-    pub(super) given: Given,
     pub(super) interrupter: Option<Interrupter>,
     /// A query stops after so many rows, to go on later.
     pub(super) most: Option<usize>,
@@ -64,6 +64,8 @@ pub(super) struct Job<'s> {
 pub(super) struct Watched {
     pub(super) session: Session,
     watch: Arc<Mutex<Watch>>,
+    /// False if `watch` is as it was made, which spares a short statement its lock.
+    is_watch_used: Arc<AtomicBool>,
     schema: Option<(usize, Arc<quorate::Dictionary>)>,
 }
 
@@ -85,26 +87,38 @@ pub(super) fn run(
     database: &Database,
     place: &mut Option<Box<Watched>>,
     shape: &Shape,
-    mut job: Job<'_>,
+    (job, given): (&Job<'_>, &mut Given<'_>),
+    rows: &mut Batch,
 ) -> PyResult<Outcome> {
-    if !job.given.is_settled() {
-        job.given.settle(py, shape)?;
+    if !given.is_settled() {
+        given.settle(py, shape)?;
     }
     let watched = place.as_mut().expect("the statement was compiled on it");
     if !job.is_confirmed {
         freshness::wait(py, watched.session.confirm_statement())?;
     }
+    let call = Call { most: job.most, ..Call::default() };
+    match watched.execute(job.statement, given, call, rows).transpose() {
+        Some(result) => watched.conclude(py, job.statement, result),
+        None => run_long(py, database, place, shape, (job, given), rows),
+    }
+}
+
+/// Runs a statement that needs more than its budget.
+#[inline(never)]
+fn run_long(
+    py: Python<'_>,
+    database: &Database,
+    place: &mut Option<Box<Watched>>,
+    shape: &Shape,
+    (job, given): (&Job<'_>, &Given<'_>),
+    rows: &mut Batch,
+) -> PyResult<Outcome> {
     if is_greenlet(py)? {
-        return by_helper(py, place, shape.inserts, job);
+        return by_helper(py, place, (job, given), rows);
     }
-    let (session, Job { statement, given, most, .. }) = (&watched.session, &job);
-    let is_brief = matches!(shape.kind, Kind::Begin { .. })
-        || given.positional().is_some_and(|values| session.is_brief(values));
-    if is_brief {
-        let outcome = watched.execute(None, statement, given, shape.inserts, *most);
-        return outcome.map_err(|error| (error, *statement)).or_raise(py);
-    }
-    let (inner, is_inside) = (session.database(), session.in_transaction());
+    let watched = place.as_mut().expect("the statement was compiled on it");
+    let (inner, is_inside) = (watched.session.database(), watched.session.in_transaction());
     let waits_deafly = database.has_slow_commits
         && match shape.kind {
             Kind::Schema => true,
@@ -114,10 +128,11 @@ pub(super) fn run(
             _ => false,
         };
     if waits_deafly && is_main_thread(py)? {
-        return by_helper(py, place, shape.inserts, job);
+        return by_helper(py, place, (job, given), rows);
     }
+    let (statement, most) = (job.statement, job.most);
     watched.detached(py, statement, job.interrupter.clone(), |watched| {
-        watched.execute(None, statement, given, shape.inserts, *most)
+        watched.complete(statement, given, Call { most, ..Call::default() }, rows)
     })
 }
 
@@ -126,7 +141,8 @@ pub(super) fn run_in(
     transaction: &Bound<'_, Transaction>,
     place: &mut Option<Box<Watched>>,
     statement: &str,
-    mut given: Given,
+    given: &mut Given<'_>,
+    rows: &mut Batch,
 ) -> PyResult<Outcome> {
     let (py, lender) = (transaction.py(), transaction.get());
     let watched = Watched::at(py, lender.database.get(), place)?;
@@ -139,15 +155,24 @@ pub(super) fn run_in(
     if !given.is_settled() {
         given.settle(py, &shape)?;
     }
-    let (given, inserts) = (&given, shape.inserts);
-    watched.arm(py, Some(lender.interrupter().clone()))?;
-    let result =
-        lender.detached(py, |tx| watched.execute(Some(tx), statement, given, inserts, None));
+    let tried = lender.inside(py, |tx| {
+        watched.execute(statement, given, Call { lent: Some(tx), ..Call::default() }, rows)
+    })?;
+    let outcome = match tried.transpose() {
+        Some(result) => Ok(result),
+        None => {
+            watched.arm(py, Some(lender.interrupter().clone()))?;
+            let given = &*given;
+            lender.detached(py, |tx| {
+                watched.complete(statement, given, Call { lent: Some(tx), ..Call::default() }, rows)
+            })
+        }
+    };
     if let Some(class) = watched.session.take_emptied() {
         lender.written.note_emptied(class);
     }
     let shown = Written::follow(transaction, watched.session.take_touched());
-    let outcome = watched.disarm(py, statement, result?)?;
+    let outcome = watched.conclude(py, statement, outcome?)?;
     shown.map(|()| outcome)
 }
 
@@ -155,17 +180,18 @@ pub(super) fn run_in(
 fn by_helper(
     py: Python<'_>,
     place: &mut Option<Box<Watched>>,
-    inserts: Inserts,
-    job: Job<'_>,
+    (job, given): (&Job<'_>, &Given<'_>),
+    rows: &mut Batch,
 ) -> PyResult<Outcome> {
     let mut watched = place.take().expect("the statement was compiled on it");
-    let interrupter = job.interrupter.unwrap_or_default();
-    *watched.watch.lock() = Watch { interrupter: Some(interrupter.clone()), ..Watch::default() };
-    let (statement, given) = (job.statement.to_owned(), job.given);
+    let interrupter = job.interrupter.clone().unwrap_or_default();
+    watched.set_watch(Some(interrupter.clone()), false);
+    let (statement, given) = (job.statement.to_owned(), given.to_owned());
     let mut errand = Errand::start_or_run(py, move || {
-        let result = watched.execute(None, &statement, &given, inserts, None);
+        let mut rows = Batch::default();
+        let result = watched.complete(&statement, &given, Call::default(), &mut rows);
         watched.watch.lock().interrupter = None;
-        (watched, result)
+        (watched, result, rows)
     })?;
     let (ended, interrupted) = match errand.wait(py) {
         Ok(ended) => (ended, None),
@@ -178,11 +204,13 @@ fn by_helper(
             (ended, Some(raised))
         }
     };
-    let (watched, result) = ended?;
+    let (watched, result, made) = ended?;
+    *rows = made;
     let watched = place.insert(watched);
     let Some(raised) = interrupted else {
         return watched.disarm(py, job.statement, result);
     };
+    watched.watch.lock().warnings.clear();
     match result {
         Ok(_) => raised.add_note(py, COMPLETED)?,
         Err(error) if job.is_pooled && error.kind() == ErrorKind::Interrupted => {}
@@ -193,27 +221,44 @@ fn by_helper(
 
 impl Watched {
     /// The session at `place`, which is made if it is missing.
+    #[inline]
     pub(super) fn at<'p>(
         py: Python<'_>,
         database: &Database,
         place: &'p mut Option<Box<Watched>>,
     ) -> PyResult<&'p mut Watched> {
-        if let Some(watched) = place {
-            return Ok(watched);
+        match place {
+            Some(watched) => Ok(watched),
+            None => Ok(place.insert(Watched::new(py, database)?)),
         }
+    }
+
+    #[cold]
+    fn new(py: Python<'_>, database: &Database) -> PyResult<Box<Watched>> {
         let inner = database.get(py)?;
         let made = py.detach(move || Session::new(&inner));
         let mut session = made.map_err(|error| (error, "")).or_raise(py)?;
         let watch = Arc::<Mutex<Watch>>::default();
         let seen = Arc::clone(&watch);
         session.set_interrupt_check(move || is_due(&seen));
-        let told = Arc::clone(&watch);
-        session.set_warning_handler(move |text| told.lock().warnings.push(text.to_owned()));
+        let is_watch_used = Arc::<AtomicBool>::default();
+        let (told, is_used) = (Arc::clone(&watch), Arc::clone(&is_watch_used));
+        session.set_warning_handler(move |text| {
+            is_used.store(true, Ordering::Relaxed);
+            // A statement that was tried before says the same again.
+            let warnings = &mut told.lock().warnings;
+            if !warnings.iter().any(|known| known == text) {
+                warnings.push(text.to_owned());
+            }
+        });
+        if !database.has_slow_commits {
+            session.set_quick_commits();
+        }
         if database.has_slow_commits && !session.database().is_guest() {
             let seen = Arc::clone(&watch);
             session.set_commit_check(move || is_signalled(&seen));
         }
-        Ok(place.insert(Box::new(Watched { session, watch, schema: None })))
+        Ok(Box::new(Watched { session, watch, is_watch_used, schema: None }))
     }
 
     /// Makes a statement the session's current one.
@@ -251,14 +296,36 @@ impl Watched {
     }
 
     fn arm(&self, py: Python<'_>, interrupter: Option<Interrupter>) -> PyResult<()> {
-        let hears_signals = is_main_thread(py)?;
-        *self.watch.lock() = Watch { interrupter, hears_signals, ..Watch::default() };
+        self.set_watch(interrupter, is_main_thread(py)?);
         Ok(())
     }
 
-    /// Raises what a signal handler raised, or gives the statement's warnings.
+    /// The warnings of a try stay.
+    fn set_watch(&self, interrupter: Option<Interrupter>, hears_signals: bool) {
+        let mut watch = self.watch.lock();
+        let warnings = std::mem::take(&mut watch.warnings);
+        *watch = Watch { interrupter, hears_signals, warnings, ..Watch::default() };
+        self.is_watch_used.store(true, Ordering::Relaxed);
+    }
+
+    /// As [`Watched::disarm`], which mostly has nothing to do for a statement that was tried.
     #[inline]
+    pub(super) fn conclude<R>(
+        &self,
+        py: Python<'_>,
+        statement: &str,
+        result: Result<R, Error>,
+    ) -> PyResult<R> {
+        match result {
+            Ok(done) if !self.is_watch_used.load(Ordering::Relaxed) => Ok(done),
+            result => self.disarm(py, statement, result),
+        }
+    }
+
+    /// Raises what a signal handler raised, or gives the statement's warnings.
+    #[inline(never)]
     fn disarm<R>(&self, py: Python<'_>, statement: &str, result: Result<R, Error>) -> PyResult<R> {
+        self.is_watch_used.store(false, Ordering::Relaxed);
         let Watch { raised, warnings, .. } = std::mem::take(&mut *self.watch.lock());
         if let Some(raised) = raised {
             // An error says whether a transaction goes on.
@@ -272,33 +339,41 @@ impl Watched {
         Ok(done)
     }
 
-    fn execute(
+    /// Runs the current statement. None if it was tried, and needs more than its budget.
+    #[inline]
+    pub(super) fn execute(
         &mut self,
-        lent: Option<&quorate::Transaction<'_>>,
         statement: &str,
-        given: &Given,
-        inserts: Inserts,
-        most: Option<usize>,
-    ) -> Result<Outcome, Error> {
+        given: &Given<'_>,
+        call: Call<'_>,
+        rows: &mut Batch,
+    ) -> Result<Option<Outcome>, Error> {
         given.check(&mut self.session, statement)?;
+        let session = &mut self.session;
+        let ran = given.with_params(|params| session.call(statement, params, call, rows))?;
+        let Some(ran) = ran else { return Ok(None) };
         // Asking for a rowid that is still awaited would reserve autoids.
-        let last_row = |session: &Session| match session.awaited_row() {
-            Some(row) => Some(LastId::Awaited(row)),
-            None => session.last_insert_rowid().map(LastId::Known),
+        let last_id = match ran.has_inserted.then(|| session.awaited_row()) {
+            Some(Some(row)) => Some(LastId::Awaited(row)),
+            Some(None) => session.last_insert_rowid().map(LastId::Known),
+            None => None,
         };
-        // The session keeps its last id, which may be that of another caller's statement.
-        let id_before = if inserts == Inserts::Some { last_row(&self.session) } else { None };
-        let rows = given.with_params(|params| match lent {
-            Some(transaction) => self.session.query_in(transaction, statement, params),
-            None => self.session.query_confirmed(statement, params),
-        })?;
-        let (changes, mut last_id) = (rows.changed_rows(), None);
-        let (batch, goes_on) = rows.into_batch(most)?;
-        if inserts != Inserts::None && changes > Some(0) {
-            last_id = last_row(&self.session).filter(|id| Some(id) != id_before.as_ref());
-        }
         // The run may have compiled the statement anew, for another schema.
-        Ok(Outcome { shape: self.shape(statement), batch, goes_on, changes, last_id })
+        let shape = self.shape(statement);
+        Ok(Some(Outcome { shape, goes_on: ran.goes_on, changes: ran.changed_rows, last_id }))
+    }
+
+    /// The same without a budget.
+    #[inline(never)]
+    fn complete(
+        &mut self,
+        statement: &str,
+        given: &Given<'_>,
+        call: Call<'_>,
+        rows: &mut Batch,
+    ) -> Result<Outcome, Error> {
+        let outcome = self.execute(statement, given, Call { may_block: true, ..call }, rows)?;
+        Ok(outcome.expect("only a statement that is tried gives up"))
     }
 }
 

@@ -8,7 +8,7 @@ use pyo3::prelude::*;
 use pyo3::types::{PyList, PyTuple};
 use quorate::Freshness;
 use quorate::forks::locks::{Mutex, MutexGuard};
-use quorate_sql::{AwaitedRow, Batch};
+use quorate_sql::{AwaitedRow, Batch, ConnectionCell};
 
 use super::cursor::Aside;
 use super::running::{self, Job, Watched};
@@ -18,7 +18,6 @@ use crate::callers::is_greenlet;
 use crate::database::Database;
 use crate::errors::{OrRaise, error};
 use crate::freshness;
-use crate::shortcuts::ConnectionCell;
 use crate::transaction::Transaction;
 use crate::waiting::{briefly, let_go, yield_gil};
 
@@ -145,7 +144,7 @@ impl SqlSession {
             !words.next_back().is_some_and(|word| word.eq_ignore_ascii_case("VALUES"));
         let (mut changes, mut chunk, mut bytes) = (0, Vec::new(), 0);
         for (step, parameters) in each.try_iter()?.enumerate() {
-            let given = Given::new(&parameters?).and_then(|mut given| {
+            let given = Given::copies_of(&parameters?).and_then(|mut given| {
                 if !given.is_settled() {
                     given.settle(py, &*self.with_held(py, |it| self.shape(py, it, statement))?)?;
                 }
@@ -154,7 +153,7 @@ impl SqlSession {
             bytes += given.as_ref().map_or(0, Given::bytes);
             let single = match given {
                 Ok(given) if may_gather && given.is_plain(is_compared) => {
-                    chunk.push(given.values);
+                    chunk.push(given.values.into_vec());
                     None
                 }
                 other => Some(other),
@@ -165,7 +164,9 @@ impl SqlSession {
                 chunk.clear();
             }
             if let Some(given) = single {
-                changes += self.execute(py, statement, given?, 0)?.0.changes.unwrap_or(0);
+                let (outcome, _) =
+                    self.execute(py, statement, &mut given?, 0, &mut Batch::default())?;
+                changes += outcome.changes.unwrap_or(0);
             }
             if step % CHUNK_ROWS == CHUNK_ROWS - 1 {
                 yield_gil(py)?;
@@ -254,21 +255,24 @@ impl SqlSession {
         &self,
         py: Python<'_>,
         mut statement: &str,
-        given: Given,
+        given: &mut Given<'_>,
         first: usize,
+        rows: &mut Batch,
     ) -> PyResult<(Outcome, Option<Arc<Aside>>)> {
         self.with_held(py, |held| {
             let mut shape = self.shape(py, held, statement)?;
             if held.is_serializable && shape.kind == (Kind::Begin { is_plain: true }) {
                 statement = "BEGIN SERIALIZABLE";
+                shape = self.shape(py, held, statement)?;
             }
             if self.prepare(py, held, shape.kind)? {
                 shape = self.shape(py, held, statement)?;
             }
             // Outside of a transaction a half-read cursor must keep no snapshot and no token.
             let most = (self.streams && held.is_inside()).then_some(first);
-            let job = Job { statement, given, most, ..Job::default() };
-            let outcome = running::run(py, self.database.get(), &mut held.session, &shape, job)?;
+            let job = (&Job { statement, most, ..Job::default() }, given);
+            let outcome =
+                running::run(py, self.database.get(), &mut held.session, &shape, job, rows)?;
             let aside = outcome.goes_on.then(Arc::default);
             held.aside = aside.as_ref().map(Arc::downgrade);
             Ok((outcome, aside))
@@ -280,9 +284,11 @@ impl SqlSession {
         &self,
         transaction: &Bound<'_, Transaction>,
         statement: &str,
-        given: Given,
+        given: &mut Given<'_>,
+        rows: &mut Batch,
     ) -> PyResult<Outcome> {
-        running::run_in(transaction, &mut self.lock(transaction.py())?.session, statement, given)
+        let place = &mut self.lock(transaction.py())?.session;
+        running::run_in(transaction, place, statement, given, rows)
     }
 
     /// The next rows of a query, and true if it goes on. Its error is given again and again.
@@ -410,8 +416,10 @@ impl SqlSession {
     }
 
     fn control(&self, py: Python<'_>, held: &mut Held, statement: &str) -> PyResult<()> {
-        let (shape, job) = (self.shape(py, held, statement)?, Job { statement, ..Job::default() });
-        running::run(py, self.database.get(), &mut held.session, &shape, job).map(drop)
+        let shape = self.shape(py, held, statement)?;
+        let job = (&Job { statement, ..Job::default() }, &mut Given::default());
+        let rows = &mut Batch::default();
+        running::run(py, self.database.get(), &mut held.session, &shape, job, rows).map(drop)
     }
 
     #[inline]

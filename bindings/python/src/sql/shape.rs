@@ -4,12 +4,13 @@ use std::sync::Arc;
 
 use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
-use pyo3::types::PyTuple;
+use pyo3::types::{PyFloat, PyInt, PyString, PyTuple};
 use quorate::Dictionary as Schema;
 use quorate::schema::{FieldDef, TextType};
-use quorate_sql::{Batch, Column, Description, StatementKind, Values, declared_text_type};
+use quorate_sql::{Batch, Cell, Column, Description, StatementKind, declared_text_type};
 
 use super::values::{field_of, plain, typed};
+use crate::shortcuts::{TupleClass, tuple_of_class};
 use crate::{moments, text_types};
 
 #[derive(Clone, Copy, PartialEq)]
@@ -30,14 +31,6 @@ pub(super) enum Kind {
     Commit,
 }
 
-/// Which of the rows that a statement changes are new.
-#[derive(Clone, Copy, PartialEq)]
-pub(super) enum Inserts {
-    None,
-    Some,
-    All,
-}
-
 /// A parameter that meets text or a decimal.
 pub(super) struct AsText {
     pub(super) position: usize,
@@ -50,15 +43,16 @@ pub(super) struct AsText {
 
 pub(super) struct Shape {
     pub(super) kind: Kind,
-    pub(super) inserts: Inserts,
     pub(super) queries_its_table: bool,
     pub(super) columns: Vec<Column>,
     /// For each column whose values have another form in Python than in SQL.
     fields: Vec<Option<(FieldDef, Arc<Schema>)>>,
     text_types: Vec<Option<TextType>>,
+    /// True for each column that has neither.
+    are_plain: Vec<bool>,
     pub(super) as_text: Vec<AsText>,
     head: PyOnceLock<[Py<PyTuple>; 3]>,
-    row_type: PyOnceLock<Py<PyAny>>,
+    row_type: PyOnceLock<TupleClass>,
 }
 
 impl Shape {
@@ -91,13 +85,6 @@ impl Shape {
             }
             _ => Kind::Query,
         };
-        let inserts = if kind != Kind::Write || has(0, &["UPDATE", "DELETE"]) {
-            Inserts::None
-        } else if has(0, &["INSERT", "REPLACE"]) && !words().any(|word| is(word, &["UPDATE"])) {
-            Inserts::All
-        } else {
-            Inserts::Some
-        };
         let address = std::ptr::from_ref(schema).addr();
         copy.take_if(|copy| copy.0 != address);
         let mut copied =
@@ -114,12 +101,18 @@ impl Shape {
                 mixed: mixed.ok().map(|at| description.mixed[at].1),
             }
         });
+        let fields: Vec<_> =
+            columns.iter().map(|it| Some((field_of(schema, it)?, copied()))).collect();
+        let text_types: Vec<_> = columns.iter().map(text_type).collect();
+        let both = fields.iter().zip(&text_types);
         Shape {
             kind,
-            inserts,
+            are_plain: both
+                .map(|(field, text_type)| field.is_none() && text_type.is_none())
+                .collect(),
             queries_its_table: description.queries_its_table,
-            fields: columns.iter().map(|it| Some((field_of(schema, it)?, copied()))).collect(),
-            text_types: columns.iter().map(text_type).collect(),
+            fields,
+            text_types,
             as_text: as_text.collect(),
             columns,
             head: PyOnceLock::new(),
@@ -151,8 +144,23 @@ impl Shape {
         batch: &Batch,
         (row, column): (usize, usize),
     ) -> PyResult<Bound<'py, PyAny>> {
+        match (batch.cell(row, column), self.are_plain[column]) {
+            (Cell::Integer(number), true) => Ok(PyInt::new(py, number).into_any()),
+            (Cell::Real(number), true) => Ok(PyFloat::new(py, number).into_any()),
+            (Cell::Text(text), true) => PyString::from_bytes(py, text).map(Bound::into_any),
+            (cell, _) => self.converted(py, cell, column),
+        }
+    }
+
+    #[inline(never)]
+    fn converted<'py>(
+        &self,
+        py: Python<'py>,
+        cell: Cell<'_>,
+        column: usize,
+    ) -> PyResult<Bound<'py, PyAny>> {
         let Some((field, schema)) = self.field(column) else {
-            let value = plain(py, &batch.get(row, column));
+            let value = plain(py, &cell.value());
             return match self.text_types[column] {
                 Some(text_type) => {
                     Ok(text_types::object(text_type, value.clone()).unwrap_or(value))
@@ -160,47 +168,28 @@ impl Shape {
                 None => Ok(value),
             };
         };
-        let series = batch.series(column).filter(|series| !series.is_null(row));
-        let moment = match series.map(|series| &series.values) {
-            Some(Values::Dates(days)) => moments::date(py, days[row]).ok(),
-            Some(Values::DateTimes(all)) => moments::datetime(py, all[row].div_euclid(1000)).ok(),
+        let moment = match cell {
+            Cell::Date(days) => moments::date(py, days).ok(),
+            Cell::DateTime(time_ns) => moments::datetime(py, time_ns.div_euclid(1000)).ok(),
             _ => None,
         };
         // Also for a date that Python lacks, where it has the better message.
-        moment.map_or_else(|| typed(py, schema, field, &batch.get(row, column)), Ok)
-    }
-
-    #[inline]
-    pub(super) fn tuple<'py>(
-        &self,
-        py: Python<'py>,
-        batch: &Batch,
-        row: usize,
-    ) -> PyResult<Bound<'py, PyTuple>> {
-        let mut failure = None;
-        let values = (0..self.fields.len()).map(|column| {
-            self.value(py, batch, (row, column)).unwrap_or_else(|raised| {
-                failure.get_or_insert(raised);
-                py.None().into_bound(py)
-            })
-        });
-        let tuple = PyTuple::new(py, values);
-        failure.map_or(tuple, Err)
+        moment.map_or_else(|| typed(py, schema, field, &cell.value()), Ok)
     }
 
     /// A row whose values are attributes too.
     #[inline]
-    pub(super) fn named<'py>(
+    pub(super) fn row<'py>(
         &self,
         py: Python<'py>,
         batch: &Batch,
         row: usize,
     ) -> PyResult<Bound<'py, PyAny>> {
         static MAKE: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
-        let row_type = self.row_type.get_or_try_init(py, || {
+        let class = self.row_type.get_or_try_init(py, || {
             let make = MAKE.import(py, "quorate._results", "row_type")?;
-            make.call1((&self.head(py)?[0],)).map(Bound::unbind)
+            TupleClass::new(make.call1((&self.head(py)?[0],))?)
         })?;
-        row_type.bind(py).call1((self.tuple(py, batch, row)?,))
+        tuple_of_class(class, py, self.columns.len(), |at| self.value(py, batch, (row, at)))
     }
 }

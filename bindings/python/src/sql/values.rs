@@ -11,11 +11,9 @@ use pyo3::sync::PyOnceLock;
 use pyo3::types::{PyByteArray, PyBytes, PyFloat, PyInt, PyList, PyMapping, PyString, PyTuple};
 use quorate::Dictionary as Schema;
 use quorate::schema::{FieldDef, Type};
-use quorate_sql::{
-    AwaitedRow, Batch, Column, Compared, Error, Params, Session, SqlValue, to_value,
-};
+use quorate_sql::{AwaitedRow, Column, Compared, Error, Params, Session, SqlValue, to_value};
+use smallvec::SmallVec;
 
-use super::HeldRows;
 use super::shape::{AsText, Shape};
 use crate::errors::error;
 use crate::row::Row;
@@ -30,16 +28,18 @@ const ORDERED_AS_TEXT: &str = "a Decimal is compared with a column of text, in w
 const ROUNDED_IN_PART: &str = "a Decimal is rounded to about 15 digits where it meets no decimal \
     column. Write CAST(... AS DECIMAL_TEXT) around it there";
 
-/// Names and declared types of the columns, the rows, the changed rows, the last inserted id.
-pub(crate) type Answer<'py> =
-    (Bound<'py, PyTuple>, Bound<'py, PyTuple>, Bound<'py, PyAny>, Option<u64>, Option<i64>);
+/// Parameters that need no interpreter any more. They borrow the texts and bytes of a tuple.
+#[derive(Default)]
+pub(super) struct Given<'a> {
+    pub(super) values: SmallVec<[SqlValue<'a>; 6]>,
+    /// None if all values are plain, and go by position.
+    extras: Option<Box<Extras>>,
+}
 
-/// Parameters that need no interpreter any more.
 #[derive(Clone, Default)]
-pub(super) struct Given {
-    pub(super) values: Vec<SqlValue<'static>>,
+struct Extras {
     /// The name of each value, unless they go by position.
-    pub(super) names: Option<Vec<String>>,
+    names: Option<Vec<String>>,
     /// The positions of the values that are text only because SQL has no such type, ascending.
     disguised: Vec<(usize, Disguise)>,
     /// Each `Decimal` with its position, until [`Given::settle`] chooses its form.
@@ -68,7 +68,6 @@ enum Disguise {
 /// A statement that has run.
 pub(super) struct Outcome {
     pub(super) shape: Arc<Shape>,
-    pub(super) batch: Batch,
     /// The session may have more rows.
     pub(super) goes_on: bool,
     pub(super) changes: Option<u64>,
@@ -76,27 +75,47 @@ pub(super) struct Outcome {
 }
 
 /// The rowid of the last row that a statement inserted.
-#[derive(PartialEq)]
 pub(super) enum LastId {
     Known(i64),
     Awaited(AwaitedRow),
 }
 
-impl Given {
-    pub(super) fn new(given: &Bound<'_, PyAny>) -> PyResult<Given> {
-        let mut all = Given::default();
-        if let Ok(tuple) = given.cast::<PyTuple>() {
-            all.values.reserve_exact(tuple.len());
-            for value in tuple.iter_borrowed() {
-                all.push(&value)?;
+impl<'a> Given<'a> {
+    /// Takes the parameters in. It is filled in its place, since moving it takes long.
+    #[inline]
+    pub(super) fn read(&mut self, given: Option<&'a Bound<'_, PyAny>>) -> PyResult<()> {
+        let Some(given) = given else { return Ok(()) };
+        // A tuple never changes, and the caller keeps it alive, also while other threads run.
+        let Ok(tuple) = given.cast::<PyTuple>() else { return self.read_copies(given) };
+        for value in tuple.iter_borrowed() {
+            match plain_parameter(value)? {
+                Some(plain) => self.values.push(plain),
+                None => self.push_converted(&value)?,
             }
-            return Ok(all);
+        }
+        Ok(())
+    }
+
+    /// Parameters that borrow nothing.
+    pub(super) fn copies_of(given: &Bound<'_, PyAny>) -> PyResult<Given<'static>> {
+        let mut all = Given::default();
+        all.read_copies(given).map(|()| all)
+    }
+
+    pub(super) fn to_owned(&self) -> Given<'static> {
+        let values = self.values.iter().map(|value| value.borrowed().into_owned());
+        Given { values: values.collect(), extras: self.extras.clone() }
+    }
+
+    fn read_copies(&mut self, given: &Bound<'_, PyAny>) -> PyResult<()> {
+        if let Ok(tuple) = given.cast::<PyTuple>() {
+            return tuple.iter_borrowed().try_for_each(|value| self.push(&value));
         }
         if let Ok(list) = given.cast_exact::<PyList>() {
-            return Given::new(&list.to_tuple());
+            return self.read_copies(&list.to_tuple());
         }
         if given.is_none() {
-            return Ok(all);
+            return Ok(());
         }
         if !given.is_instance_of::<PyList>()
             && let Ok(mapping) = given.cast::<PyMapping>()
@@ -105,9 +124,10 @@ impl Given {
             for item in mapping.items()? {
                 let (name, value): (Bound<'_, PyAny>, Bound<'_, PyAny>) = item.extract()?;
                 names.push(name.str()?.extract()?);
-                all.push(&value)?;
+                self.push(&value)?;
             }
-            return Ok(Given { names: Some(names), ..all });
+            self.extras.get_or_insert_default().names = Some(names);
+            return Ok(());
         }
         // Text and bytes have items too, and a set has them in no order.
         let is_one_value = given.is_instance_of::<PyString>()
@@ -122,22 +142,28 @@ impl Given {
             return Err(error(given.py(), "SqlError", message));
         };
         for value in items {
-            all.push(&value?)?;
+            self.push(&value?)?;
         }
-        Ok(all)
+        Ok(())
     }
 
     #[inline]
     fn push(&mut self, value: &Bound<'_, PyAny>) -> PyResult<()> {
+        let Some(plain) = plain_parameter(value.as_borrowed())? else {
+            return self.push_converted(value);
+        };
+        self.values.push(plain.into_owned());
+        Ok(())
+    }
+
+    #[inline(never)]
+    fn push_converted(&mut self, value: &Bound<'_, PyAny>) -> PyResult<()> {
         static STORED: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
-        if let Some(plain) = plain_parameter(value)? {
-            self.values.push(plain);
-            return Ok(());
-        }
         let stored = STORED.import(value.py(), "quorate._parameters", "stored")?.call1((value,))?;
         let (mut stored, was): (Bound<'_, PyAny>, String) = stored.extract()?;
         if was == "decimal" {
-            self.decimals.push((self.values.len(), stored.extract()?));
+            let decimal = (self.values.len(), stored.extract()?);
+            self.extras.get_or_insert_default().decimals.push(decimal);
             stored = stored.getattr("number")?;
         }
         let disguise = match was.as_str() {
@@ -147,30 +173,33 @@ impl Given {
             "uuid" => Some(Disguise::Uuid),
             _ => None,
         };
-        self.disguised.extend(disguise.map(|it| (self.values.len(), it)));
+        if let Some(disguise) = disguise {
+            self.extras.get_or_insert_default().disguised.push((self.values.len(), disguise));
+        }
         let unknown =
             || error(value.py(), "FieldError", "a parameter has a type that SQL does not support");
-        self.values.push(plain_parameter(&stored)?.ok_or_else(unknown)?);
+        self.values.push(plain_parameter(stored.as_borrowed())?.ok_or_else(unknown)?.into_owned());
         Ok(())
     }
 
     #[inline]
     pub(super) fn is_settled(&self) -> bool {
-        self.decimals.is_empty()
+        self.extras.as_ref().is_none_or(|extras| extras.decimals.is_empty())
     }
 
     /// Makes each `Decimal` its digits if it meets text or a decimal, and else a number.
     #[cold]
     pub(super) fn settle(&mut self, py: Python<'_>, shape: &Shape) -> PyResult<()> {
+        let Some(extras) = &mut self.extras else { return Ok(()) };
         let mut as_text = BTreeMap::<usize, Vec<&AsText>>::new();
         for parameter in &shape.as_text {
-            if let Some(at) = self.position(parameter.position, parameter.name.as_deref()) {
+            if let Some(at) = extras.position(parameter.position, parameter.name.as_deref()) {
                 as_text.entry(at).or_default().push(parameter);
             }
         }
         let warn =
             |text: &str| py.import("quorate._parameters")?.call_method1("warn", (text,)).map(drop);
-        for (at, decimal) in std::mem::take(&mut self.decimals) {
+        for (at, decimal) in std::mem::take(&mut extras.decimals) {
             let Some(uses) = as_text.get(&at) else {
                 if let Some(refusal) = decimal.refusal {
                     return Err(error(py, "FieldError", refusal));
@@ -180,7 +209,7 @@ impl Given {
             };
             let number = std::mem::replace(&mut self.values[at], decimal.text.into());
             let mixed = uses.iter().filter(|it| it.mixed.is_some());
-            self.numbers.extend(mixed.map(|it| (it.position, number.clone())));
+            extras.numbers.extend(mixed.map(|it| (it.position, number.clone().into_owned())));
             if uses.iter().any(|it| it.is_ordered) {
                 warn(ORDERED_AS_TEXT)?;
             }
@@ -189,24 +218,57 @@ impl Given {
                 warn(ROUNDED_IN_PART)?;
             }
         }
-        self.numbers.sort_unstable_by_key(|number| number.0);
+        extras.numbers.sort_unstable_by_key(|number| number.0);
         Ok(())
-    }
-
-    /// Its values, if they go by position and are all that a statement needs.
-    #[inline]
-    pub(super) fn positional(&self) -> Option<&[SqlValue<'static>]> {
-        (self.names.is_none() && self.numbers.is_empty() && self.is_settled())
-            .then_some(&self.values)
     }
 
     /// True if its values can run without [`Given::check`], and by position.
     pub(super) fn is_plain(&self, is_compared: bool) -> bool {
-        self.positional().is_some() && (self.disguised.is_empty() || !is_compared)
+        self.extras.as_deref().is_none_or(|Extras { names, disguised, decimals, numbers }| {
+            names.is_none()
+                && numbers.is_empty()
+                && decimals.is_empty()
+                && (disguised.is_empty() || !is_compared)
+        })
     }
 
     /// Refuses a value that the statement compares with something that it can never equal.
+    #[inline]
     pub(super) fn check(&self, session: &mut Session, statement: &str) -> Result<(), Error> {
+        self.extras.as_ref().map_or(Ok(()), |extras| extras.check(session, statement))
+    }
+
+    /// The size of its texts and blobs.
+    pub(super) fn bytes(&self) -> usize {
+        let length = |value: &SqlValue<'_>| match value {
+            SqlValue::Text(text) => text.len(),
+            SqlValue::Blob(bytes) => bytes.len(),
+            _ => 0,
+        };
+        self.values.iter().map(length).sum()
+    }
+
+    #[inline]
+    pub(super) fn with_params<R>(&self, run: impl FnOnce(Params<'_>) -> R) -> R {
+        let (named, plain): (Vec<_>, _);
+        let mut params = Params::Positional(&self.values);
+        if let Some(Extras { names, numbers, .. }) = self.extras.as_deref() {
+            if let Some(names) = names {
+                let values = self.values.iter().map(SqlValue::borrowed);
+                named = names.iter().map(String::as_str).zip(values).collect();
+                params = Params::Named(&named);
+            }
+            if !numbers.is_empty() {
+                plain = params;
+                params = Params::WithNumbers(&plain, numbers);
+            }
+        }
+        run(params)
+    }
+}
+
+impl Extras {
+    fn check(&self, session: &mut Session, statement: &str) -> Result<(), Error> {
         const ITEMS: &str = "To compare with its items, write IN (SELECT value FROM json_each(?))";
         if self.disguised.is_empty() {
             return Ok(());
@@ -262,36 +324,27 @@ impl Given {
         let at = self.position(at, name)?;
         Some(self.disguised[self.disguised.binary_search_by_key(&at, |it| it.0).ok()?].1)
     }
-
-    /// The size of its texts and blobs.
-    pub(super) fn bytes(&self) -> usize {
-        let length = |value: &SqlValue<'_>| match value {
-            SqlValue::Text(text) => text.len(),
-            SqlValue::Blob(bytes) => bytes.len(),
-            _ => 0,
-        };
-        self.values.iter().map(length).sum()
-    }
-
-    pub(super) fn with_params<R>(&self, run: impl FnOnce(Params<'_>) -> R) -> R {
-        let run = |params: Params<'_>| match self.numbers.is_empty() {
-            true => run(params),
-            false => run(Params::WithNumbers(&params, &self.numbers)),
-        };
-        let Some(names) = &self.names else { return run(Params::Positional(&self.values)) };
-        let named =
-            names.iter().zip(&self.values).map(|(name, value)| (name.as_str(), value.borrowed()));
-        run(Params::Named(&named.collect::<Vec<_>>()))
-    }
 }
 
 /// None for a value that only Python can convert.
-fn plain_parameter(value: &Bound<'_, PyAny>) -> PyResult<Option<SqlValue<'static>>> {
+#[inline(always)]
+fn plain_parameter<'a>(value: Borrowed<'a, '_, PyAny>) -> PyResult<Option<SqlValue<'a>>> {
+    if value.is_exact_instance_of::<PyInt>()
+        && let Ok(number) = value.extract::<i64>()
+    {
+        return Ok(Some(SqlValue::Integer(number)));
+    }
+    other_parameter(value)
+}
+
+fn other_parameter<'a>(value: Borrowed<'a, '_, PyAny>) -> PyResult<Option<SqlValue<'a>>> {
     let reference = |handle: quorate::Handle| match handle.is_provisional() {
         true => format!("{}@new", handle.id).into(),
         false => format!("{}@{}", handle.id, handle.creation).into(),
     };
-    Ok(Some(if value.is_none() {
+    Ok(Some(if let Ok(text) = value.cast::<PyString>() {
+        value.extract::<&str>().map_err(|raised| half_a_character(&text, &raised))?.into()
+    } else if value.is_none() {
         SqlValue::Null
     } else if value.is_instance_of::<PyInt>() {
         let number = value.extract::<i64>().map(SqlValue::from);
@@ -299,12 +352,10 @@ fn plain_parameter(value: &Bound<'_, PyAny>) -> PyResult<Option<SqlValue<'static
             let message = "nothing was run: an integer parameter does not fit in 64 bits";
             error(value.py(), "FieldError", message)
         })?
-    } else if let Ok(text) = value.cast::<PyString>() {
-        text.to_str().map_err(|raised| half_a_character(text, &raised))?.to_owned().into()
     } else if let Ok(number) = value.cast::<PyFloat>() {
         SqlValue::Real(number.value())
-    } else if let Ok(bytes) = value.cast::<PyBytes>() {
-        bytes.as_bytes().to_vec().into()
+    } else if value.is_instance_of::<PyBytes>() {
+        value.extract::<&[u8]>()?.into()
     } else if let Ok(handle) = value.cast::<Handle>() {
         reference(handle.get().0)
     } else if let Ok(row) = value.cast::<Row>() {
@@ -312,16 +363,6 @@ fn plain_parameter(value: &Bound<'_, PyAny>) -> PyResult<Option<SqlValue<'static
     } else {
         return Ok(None);
     }))
-}
-
-impl Outcome {
-    pub(super) fn into_python(self, py: Python<'_>) -> PyResult<Answer<'_>> {
-        let Outcome { shape, batch, changes, last_id, .. } = self;
-        let [names, types, _] = shape.head(py)?;
-        let last_id = if let Some(LastId::Known(id)) = last_id { Some(id) } else { None };
-        let (names, types) = (names.bind(py).clone(), types.bind(py).clone());
-        Ok((names, types, HeldRows::of(py, shape, batch)?, changes, last_id))
-    }
 }
 
 pub(super) fn rows_per_turn(shape: &Shape) -> usize {

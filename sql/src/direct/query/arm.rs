@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use super::{BRIEF_ROWS, Comparison};
+use super::Comparison;
 use crate::SqlValue;
 use crate::access::{Access, IndexAccess, Operator, Plan};
 use crate::context::Context;
@@ -21,7 +21,7 @@ pub(super) struct Arm {
     arguments: Vec<usize>,
     /// The positions of those that the access leaves to checks.
     checked: Vec<usize>,
-    is_point: bool,
+    pub(super) is_point: bool,
     /// The query has an order that the plan does not give.
     pub(super) needs_sort: bool,
 }
@@ -79,12 +79,22 @@ impl Arm {
         !matches!(&self.plan.access, Access::Ordered(it) if it.terms < self.plan.order.len())
     }
 
-    /// True if it reads few rows. `is_short` says that the query takes only a few.
-    pub(super) fn is_brief(&self, table: &Table, is_short: bool, values: &[SqlValue<'_>]) -> bool {
-        let Access::Index(access) = &self.plan.access else { return false };
-        let gives_each = self.checked.is_empty() && !self.needs_sort && !access.may_meet_nan(table);
-        let fits = |it: &Comparison| it.terms.len() as u64 <= BRIEF_ROWS && it.fits(table, values);
-        (self.is_point || is_short && gives_each) && self.comparisons.iter().all(fits)
+    /// True if its index gives the order, and passes over most rows with equal values.
+    pub(super) fn skips_duplicates(&self) -> bool {
+        let is_by_index = matches!(self.plan.access, Access::Index(_));
+        self.plan.is_distinct && is_by_index && self.checked.is_empty() && !self.needs_sort
+    }
+
+    /// True if its search may sort any number of rows before it gives one, which nothing can stop.
+    #[inline]
+    fn may_sort_at_once(&self, table: &Table) -> bool {
+        let order = &self.plan.order;
+        match &self.plan.access {
+            _ if order.is_empty() || self.is_point => false,
+            Access::Index(access) => access.may_meet_nan(table),
+            Access::Ordered(both) => both.terms < order.len() || both.index.may_meet_nan(table),
+            _ => false,
+        }
     }
 
     /// The checks for the rows of its search, or with `is_whole` for any row.
@@ -112,6 +122,9 @@ impl Arm {
         values: &[SqlValue<'_>],
         checks: &Checks,
     ) -> Option<Hits<'t>> {
+        if self.may_sort_at_once(&reading.table) {
+            context.interrupt.begin_long_work().ok()?;
+        }
         let by_index = |access: &IndexAccess, moved: Option<&[usize]>| {
             let mut selection = Selection::all();
             for at in 0..access.equal.len() + access.limits.len() {
@@ -119,6 +132,12 @@ impl Arm {
                 if !comparison.narrow(&reading.table, values, &mut selection)? {
                     return Some(Hits::Point(None));
                 }
+            }
+            if self.plan.is_distinct {
+                return reading
+                    .distinct(access, &selection.prefix, selection.span)
+                    .ok()
+                    .map(Hits::Many);
             }
             reading.select(access, &mut selection, moved.is_none().then_some(&self.plan)).ok()
         };

@@ -47,19 +47,6 @@ impl Comparison {
         })
     }
 
-    /// True if its column can hold each value.
-    #[inline]
-    pub(super) fn fits(&self, table: &Table, values: &[SqlValue<'_>]) -> bool {
-        if self.operator == Operator::Like {
-            return self.pieces(values).is_some();
-        }
-        let column = &table.columns[self.column];
-        self.terms.iter().all(|term| match term.of(values) {
-            SqlValue::Text(_) if column.is_text() && column.text_type.is_none() => true,
-            value => self.key(table, value).is_some(),
-        })
-    }
-
     /// Narrows a search by the next part of its index. False if no row can pass.
     #[inline]
     pub(super) fn narrow(

@@ -9,13 +9,17 @@ use self_cell::self_cell;
 use smallvec::{SmallVec, smallvec};
 
 use super::arm::Checks;
+use super::joins::Joined;
 use super::{Aggregate, Field, Output, Query};
+use crate::batch::Filling;
 use crate::context::{Context, Open};
-use crate::direct::shown;
+use crate::direct::{copy, shown};
+use crate::series::Cell;
 use crate::tables::keys::Key;
 use crate::walk::ordered::compare;
 use crate::walk::ranges::Reading;
 use crate::walk::{Found, Hits, passes};
+use crate::write::Target;
 use crate::{Error, SqlValue};
 
 /// SQLite sorts if more rows are wanted, since its memory is counted.
@@ -57,6 +61,25 @@ impl Running {
     pub(crate) fn value(&self, at: usize) -> SqlValue<'_> {
         self.with_dependent(|_, run| run.value(at))
     }
+
+    /// Copies all rows that are left, or about `most`. True if more may follow.
+    #[inline]
+    pub(crate) fn fill(
+        &mut self,
+        context: &Context,
+        rows: &mut Filling<'_>,
+        most: Option<usize>,
+    ) -> Result<bool, Error> {
+        self.with_dependent_mut(|_, run| {
+            while run.step(context)? {
+                run.copy(rows)?;
+                if rows.has_enough(most) {
+                    return Ok(true);
+                }
+            }
+            Ok(false)
+        })
+    }
 }
 
 pub(crate) struct Run<'t> {
@@ -70,6 +93,10 @@ pub(crate) struct Run<'t> {
     /// Counts the rows that were read, to look for an interrupt.
     steps: usize,
     current: Option<Record<'t>>,
+    /// The rows of the other tables for the row that was read last.
+    joined: Joined<'t>,
+    /// For `DISTINCT`, the row that was read last.
+    last: Option<Found<'t>>,
     /// The constants or the aggregates, at their positions in the result.
     made: SmallVec<[SqlValue<'static>; 1]>,
 }
@@ -89,35 +116,85 @@ impl<'t> Run<'t> {
         (context, transaction): (&Context, &'t Transaction<'t>),
         values: &[SqlValue<'_>],
     ) -> Option<Run<'t>> {
-        let (table, (offset, left)) = (&query.table, query.window(values)?);
-        if left == 0 {
-            return None;
-        }
+        let (offset, left) = query.window(values).filter(|window| window.1 > 0)?;
+        let table = &query.table;
         // New rows take their autoids first. If they cannot, SQLite reads NULL or gives the error.
-        if query.reads_autoid && transaction.writes() > 0 {
+        let target = Target { table, transaction, rowids: &context.rowids };
+        if query.reads_autoid && target.may_await_autoids() {
+            context.interrupt.begin_long_work().ok()?;
             transaction.give_autoids(&table.class().name).ok()?;
         }
-        let (reading, mut arms) = (Reading::new(context, table, transaction), SmallVec::new());
-        for (at, arm) in query.arms.iter().enumerate() {
-            if arm.needs_sort && offset.saturating_add(left) > SORTED_MAX {
-                return None;
-            }
-            let checks = arm.checks(table, values, at + 1 < query.arms.len())?;
-            let rows = arm.search((context, &reading), values, &checks)?;
-            arms.push(ArmRows { rows, checks, head: None });
+        let mut run = Run {
+            query: Rc::clone(query),
+            reading: Reading::new(context, table, transaction),
+            arms: SmallVec::new(),
+            offset,
+            left,
+            has_begun: false,
+            steps: 0,
+            current: None,
+            joined: Joined::new(),
+            last: None,
+            made: SmallVec::new(),
+        };
+        if query.joins.len() > 0 {
+            return run.search_joined(context, values).map(|()| run);
         }
-        let mut made = SmallVec::new();
+        run.search(context, values)?;
         let fields = if let Output::Rows(fields) = &query.output { &fields[..] } else { &[] };
         for (at, field) in fields.iter().enumerate() {
             let Field::Constant(term) = field else { continue };
-            made.resize(at, SqlValue::Null);
-            made.push(match term.of(values) {
+            run.made.resize(at, SqlValue::Null);
+            run.made.push(match term.of(values) {
                 SqlValue::Integer(number) => SqlValue::Integer(*number),
                 _ => return None,
             });
         }
-        let (query, has_begun, steps, current) = (Rc::clone(query), false, 0, None);
-        Some(Run { query, reading, arms, offset, left, has_begun, steps, current, made })
+        Some(run)
+    }
+
+    fn search(&mut self, context: &Context, values: &[SqlValue<'_>]) -> Option<()> {
+        let Query { table, arms, .. } = &*self.query;
+        for (at, arm) in arms.iter().enumerate() {
+            if arm.needs_sort && self.offset.saturating_add(self.left) > SORTED_MAX {
+                return None;
+            }
+            let checks = arm.checks(table, values, at + 1 < arms.len())?;
+            let rows = arm.search((context, &self.reading), values, &checks)?;
+            self.arms.push(ArmRows { rows, checks, head: None });
+        }
+        Some(())
+    }
+
+    #[inline(never)]
+    fn search_joined(&mut self, context: &Context, values: &[SqlValue<'_>]) -> Option<()> {
+        let query = Rc::clone(&self.query);
+        if !query.joins.start((context, self.reading.transaction), values, &mut self.joined)? {
+            self.has_begun = true;
+            self.left = 0;
+            return Some(());
+        }
+        let (Some(lead), Some(Some(record))) = (&query.joins.lead, self.joined.first().cloned())
+        else {
+            return self.search(context, values);
+        };
+        let lent = lead.lent.iter().map(|column| shown(&lead.table, &record, *column));
+        let all: SmallVec<[SqlValue<'_>; 8]> =
+            values.iter().map(SqlValue::borrowed).chain(lent).collect();
+        self.search(context, &all)
+    }
+
+    /// Passes each row to `see`, for a search without an order and a limit.
+    #[inline]
+    pub(in crate::direct) fn each(
+        &mut self,
+        context: &Context,
+        mut see: impl FnMut(Found<'t>) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        while let Some(row) = self.next_found(context)? {
+            see(row)?;
+        }
+        Ok(())
     }
 
     /// Moves to the next row. False at the end.
@@ -141,12 +218,42 @@ impl<'t> Run<'t> {
     /// A value of the current row.
     #[inline]
     pub(in crate::direct) fn value(&self, at: usize) -> SqlValue<'_> {
-        if let (Output::Rows(fields), Some(record)) = (&self.query.output, &self.current)
-            && let Field::Column(column) = fields[at]
-        {
-            return shown(&self.reading.table, record, column);
+        let (Output::Rows(fields), Some(record)) = (&self.query.output, &self.current) else {
+            return self.made[at].borrowed();
+        };
+        match fields[at] {
+            Field::Column(column) => shown(&self.reading.table, record, column),
+            Field::Constant(_) => self.made[at].borrowed(),
+            Field::Joined(joined, column) => match &self.joined[joined] {
+                Some(record) => shown(self.query.joins.table(joined), record, column),
+                None => SqlValue::Null,
+            },
         }
-        self.made[at].borrowed()
+    }
+
+    /// Appends the current row.
+    #[inline]
+    fn copy(&self, to: &mut Filling<'_>) -> Result<(), Error> {
+        let (Output::Rows(fields), Some(record)) = (&self.query.output, &self.current) else {
+            return to.push_row(self.made.iter().map(SqlValue::borrowed));
+        };
+        for (at, field) in fields.iter().enumerate() {
+            let (table, record, column) = match *field {
+                Field::Column(column) => (&*self.reading.table, Some(record), column),
+                Field::Joined(joined, column) => {
+                    (self.query.joins.table(joined), self.joined[joined].as_ref(), column)
+                }
+                Field::Constant(_) => {
+                    to.push(Cell::of(&self.made[at]))?;
+                    continue;
+                }
+            };
+            match record {
+                Some(record) => copy(table, record, column, to)?,
+                None => to.push(Cell::Null)?,
+            }
+        }
+        to.end_row()
     }
 
     /// The next row within the limit.
@@ -159,6 +266,37 @@ impl<'t> Run<'t> {
 
     #[inline]
     fn next(&mut self, context: &Context) -> Result<Option<Found<'t>>, Error> {
+        match self.query.is_distinct || !self.query.joins.partners.is_empty() {
+            true => self.next_kept(context),
+            false => self.next_found(context),
+        }
+    }
+
+    /// The next row that has its partners, and is no duplicate. Only those count for the limit.
+    #[inline(never)]
+    fn next_kept(&mut self, context: &Context) -> Result<Option<Found<'t>>, Error> {
+        while let Some(row) = self.next_found(context)? {
+            let is_kept = match self.query.is_distinct {
+                true => {
+                    let last = self.last.replace(row.clone());
+                    last.is_none_or(|last| self.query.compare(&last, &row).is_ne())
+                }
+                false => self.has_partners(context, &row.1)?,
+            };
+            if is_kept {
+                return Ok(Some(row));
+            }
+        }
+        Ok(None)
+    }
+
+    fn has_partners(&mut self, context: &Context, record: &Record<'_>) -> Result<bool, Error> {
+        let Reading { table, transaction, .. } = &self.reading;
+        self.query.joins.complete((context, transaction), (table, record), &mut self.joined)
+    }
+
+    #[inline]
+    fn next_found(&mut self, context: &Context) -> Result<Option<Found<'t>>, Error> {
         if self.arms.len() == 1 { self.next_of(context, 0) } else { self.next_merged(context) }
     }
 
@@ -210,6 +348,7 @@ impl<'t> Run<'t> {
         let mut passed = 0;
         while let [ArmRows { rows: Hits::Range(range), checks, .. }] = &mut self.arms[..]
             && checks.is_empty()
+            && !self.query.joins.may_drop_rows()
         {
             let count = range.pass(PASSED_PER_LOOK.min(most - passed));
             passed += count;
@@ -236,6 +375,9 @@ impl<'t> Run<'t> {
             let (mut first, mut is_full) = (Vec::new(), false);
             while let Some(row) = self.next_of(context, at)? {
                 if is_full && by_order(&row, &first[wanted - 1]).is_ge() {
+                    continue;
+                }
+                if query.joins.may_drop_rows() && !self.has_partners(context, &row.1)? {
                     continue;
                 }
                 first.push(row);

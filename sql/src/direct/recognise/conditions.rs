@@ -36,7 +36,7 @@ impl OnTable<'_> {
     pub(super) fn arms(&self, condition: ExprId) -> Option<Arms> {
         let mut arms = Arms::new();
         for term in self.tree.terms(condition, syntax::Operator::Or) {
-            arms.extend(self.conjunction(term)?);
+            arms.extend(self.conjunction(&self.tree.terms(term, syntax::Operator::And))?);
         }
         let column = arms[0][0].column;
         let is_item = |arm: &Vec<Comparison>| {
@@ -79,10 +79,10 @@ impl OnTable<'_> {
         all.iter().map(|it| self.constant(*it)).collect()
     }
 
-    fn conjunction(&self, condition: ExprId) -> Option<Arms> {
-        let terms = self.tree.terms(condition, syntax::Operator::And);
-        terms.into_iter().try_fold(vec![Vec::new()], |arms, term| {
-            let more = self.factor(term)?;
+    /// The arms of conditions that must all hold.
+    pub(super) fn conjunction(&self, terms: &[ExprId]) -> Option<Arms> {
+        terms.iter().try_fold(vec![Vec::new()], |arms, term| {
+            let more = self.factor(*term)?;
             let pairs =
                 arms.iter().flat_map(|a: &Vec<_>| more.iter().map(|b| [&a[..], b].concat()));
             let arms: Arms = pairs.collect();

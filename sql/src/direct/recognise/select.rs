@@ -1,7 +1,5 @@
 //! Reads a `SELECT` on one table.
 
-use std::rc::Rc;
-
 use super::{OnTable, Recogniser};
 use crate::direct::Term;
 use crate::direct::query::{Aggregate, Field, Output, Select};
@@ -39,7 +37,7 @@ impl<'t> Recogniser<'t> {
         }
     }
 
-    fn plain_select(self, id: QueryId) -> Option<&'t syntax::Select> {
+    pub(super) fn plain_select(self, id: QueryId) -> Option<&'t syntax::Select> {
         self.tree.only_select(id).filter(|it| it.is_simple() && self.tree[id].with.is_empty())
     }
 
@@ -55,23 +53,45 @@ impl<'t> Recogniser<'t> {
             ),
             None => return None,
         };
-        let terms: Vec<_> =
-            query.order.iter().map(|it| on.order_term(it)).collect::<Option<_>>()?;
-        terms.iter().skip(1).all(|(_, moves_nulls)| !moves_nulls).then_some(())?;
-        let bound = |id: Option<_>| id.map_or(Some(None), |id| on.constant(id).map(Some));
-        Some(Select {
-            table: Rc::clone(on.table),
-            output,
-            arms: select.filter.map_or(Some(vec![Vec::new()]), |it| on.arms(it))?,
-            moves_nulls: terms.first().is_some_and(|first| first.1),
-            order: terms.into_iter().map(|term| term.0).collect(),
-            limit: bound(query.limit.map(|it| it.rows))?,
-            offset: bound(query.limit.and_then(|it| it.offset))?,
-        })
+        let arms = select.filter.map_or(Some(vec![Vec::new()]), |it| on.arms(it))?;
+        on.ordered(Select::new(on.table, output, arms), query)
+    }
+
+    /// `SELECT DISTINCT` of one column, in the order of that column or in none.
+    pub(super) fn distinct(self, id: QueryId) -> Option<Select> {
+        let query = &self.tree[id];
+        let select = self.tree.only_select(id).filter(|it| it.is_distinct)?;
+        let has_more = !select.groups.is_empty() || select.having.is_some();
+        (!has_more && select.windows.is_empty() && query.with.is_empty()).then_some(())?;
+        let on = self.on(select.only_source()?)?;
+        let [result] = select.results[..] else { return None };
+        let column = on.compared_column(result.value()?)?;
+        let arms = select.filter.map_or(Some(vec![Vec::new()]), |it| on.arms(it))?;
+        let output = Output::Rows(vec![Field::Column(column)]);
+        let mut select = on.ordered(Select::new(on.table, output, arms), query)?;
+        if select.order.is_empty() {
+            select.order.push((column, false));
+        }
+        select.is_distinct = true;
+        let is_by_column = matches!(select.order[..], [(only, _)] if only == column);
+        (is_by_column && !select.moves_nulls).then_some(select)
     }
 }
 
 impl OnTable<'_> {
+    /// Adds the query's order and limit.
+    pub(super) fn ordered(&self, mut select: Select, query: &syntax::Query) -> Option<Select> {
+        let terms: Vec<_> =
+            query.order.iter().map(|it| self.order_term(it)).collect::<Option<_>>()?;
+        terms.iter().skip(1).all(|(_, moves_nulls)| !moves_nulls).then_some(())?;
+        let bound = |id: Option<_>| id.map_or(Some(None), |id| self.constant(id).map(Some));
+        select.moves_nulls = terms.first().is_some_and(|first| first.1);
+        select.order = terms.into_iter().map(|term| term.0).collect();
+        select.limit = bound(query.limit.map(|it| it.rows))?;
+        select.offset = bound(query.limit.and_then(|it| it.offset))?;
+        Some(select)
+    }
+
     pub(super) fn fields(&self, results: &[ResultColumn]) -> Option<Vec<Field>> {
         let mut fields = Vec::with_capacity(results.len());
         for result in results {

@@ -20,6 +20,7 @@ impl Session {
     }
 
     fn plan_again(&mut self, sql: &str) -> Result<(), Error> {
+        self.context.interrupt.begin_long_work()?;
         let decimals = self.cache.current().decimals.clone();
         let prepared = self.compile_and_plan(sql, &decimals, true).inspect_err(|_| self.leave())?;
         let current = self.cache.current_mut();

@@ -94,6 +94,8 @@ pub(crate) enum Action {
     Temporary {
         statement: Statement,
         is_insert: bool,
+        /// It has `ON CONFLICT`, so it may change a row without inserting one.
+        is_upsert: bool,
     },
     Change(Box<Change>),
     Control(Control),
@@ -154,6 +156,12 @@ impl Cache {
     #[inline]
     pub(crate) fn current(&self) -> &Prepared {
         &self.entries[self.current].prepared
+    }
+
+    /// None if the cache was emptied since a statement was asked for.
+    #[inline]
+    pub(crate) fn current_if_any(&mut self) -> Option<&mut Prepared> {
+        self.entries.get_mut(self.current).map(|entry| &mut entry.prepared)
     }
 
     #[inline]
@@ -325,11 +333,17 @@ impl Session {
         let (kind, action) = match is_insert {
             _ if describes => (StatementKind::Query, Action::Describe(statement)),
             _ if is_read => (StatementKind::Query, Action::Read(statement)),
-            Some(is_insert) => (StatementKind::Write, Action::Temporary { statement, is_insert }),
+            Some(is_insert) => {
+                let is_upsert = tree.write().is_some_and(|write| !write.upserts.is_empty());
+                (StatementKind::Write, Action::Temporary { statement, is_insert, is_upsert })
+            }
             None if facts.definition.is_some() => {
                 return Err(Error::refused("use CREATE TEMP to create a temporary object"));
             }
-            None => (StatementKind::Schema, Action::Temporary { statement, is_insert: false }),
+            None => (
+                StatementKind::Schema,
+                Action::Temporary { statement, is_insert: false, is_upsert: false },
+            ),
         };
         let mut prepared = Prepared::new(kind, action);
         (prepared.description.parameters, prepared.description.columns) = (parameters, columns);

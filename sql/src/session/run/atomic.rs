@@ -4,14 +4,15 @@
 use quorate::{Access, Committed, Index, Isolation};
 
 use crate::context::Counters;
+use crate::direct::{Direct, Wrote};
 use crate::error::engine;
 use crate::rowid::LastRow;
 use crate::session::Done;
 use crate::session::compile::prepare::{Action, Cache};
 use crate::session::run::attempts::Attempts;
-use crate::session::run::change::{Change, Changed, run_to_end};
+use crate::session::run::change::{Change, Changed, Returned, Situation, run_to_end};
 use crate::syntax::OnViolation;
-use crate::{Error, ErrorKind, Session, SqlValue, StatementKind};
+use crate::{Batch, Error, ErrorKind, Session, SqlValue, StatementKind};
 
 impl Session {
     pub(crate) fn write_temporary(&mut self, values: &[SqlValue<'_>]) -> Result<Done, Error> {
@@ -19,23 +20,26 @@ impl Session {
         self.explicit.iter_mut().for_each(|explicit| explicit.has_written_temporary = true);
         let prepared = self.cache.current_mut();
         let defines = prepared.description.kind == StatementKind::Schema;
-        let Action::Temporary { statement, is_insert } = &mut prepared.action else {
+        let Action::Temporary { statement, is_insert, is_upsert } = &mut prepared.action else {
             unreachable!("the caller has looked at the action")
         };
-        let (rows, is_insert) = (run_to_end(&self.context, statement, values), *is_insert);
+        let (is_insert, is_upsert) = (*is_insert, *is_upsert);
+        let rowid_before = self.main.connection.last_insert_rowid();
+        let result = run_to_end(&self.context, statement, values, &mut self.rows);
         self.leave();
-        let rows = rows?;
+        result?;
         if defines {
             self.is_stale = true;
             self.explicit.iter_mut().for_each(|explicit| explicit.has_defined_temporary = true);
-            return Ok((rows, None));
+            return Ok(None);
         }
         let changed_rows = self.main.connection.changes();
-        if is_insert && changed_rows > 0 {
-            self.context.rowids.last.set(LastRow::Known(self.main.connection.last_insert_rowid()));
+        let rowid = self.main.connection.last_insert_rowid();
+        if is_insert && changed_rows > 0 && (!is_upsert || rowid != rowid_before) {
+            self.context.rowids.note_insert(LastRow::Known(rowid));
         }
         self.count(changed_rows);
-        Ok((rows, Some(changed_rows)))
+        Ok(Some(changed_rows))
     }
 
     /// Runs an INSERT, UPDATE or DELETE as a whole or not at all, and commits outside of `BEGIN`.
@@ -46,18 +50,19 @@ impl Session {
         &mut self,
         values: &[SqlValue<'_>],
         may_be_stale: bool,
-    ) -> Result<Option<Done>, Error> {
+    ) -> Result<Option<u64>, Error> {
         if let Some(error) = self.explicit.as_ref().and_then(|it| it.cannot_write.clone()) {
             self.leave();
             return Err(engine(error));
         }
         let rowid_before = self.context.rowids.last.get();
-        let mut result = self.change_atomically(values);
+        let mut changed = Changed::default();
+        let mut result = self.change_atomically(values, &mut changed);
         if may_be_stale && let Some(snapshot) = self.unchecked_snapshot(result.as_ref().err()) {
             match self.is_behind(snapshot) {
                 Ok(false) => {}
                 Ok(true) => {
-                    self.context.rowids.last.set(rowid_before);
+                    self.context.rowids.restore(rowid_before);
                     self.rollback_engine();
                     return Ok(None);
                 }
@@ -68,17 +73,19 @@ impl Session {
             }
         }
         if self.explicit.is_none() {
-            result = result.and_then(|(changed, failure)| {
-                self.commit_change(values, changed).map(|changed| (changed, failure))
-            });
+            result = result.and_then(|()| self.commit_change(values, &mut changed));
             self.rollback_engine();
         }
-        let (changed, failure) = result.inspect_err(|_| {
-            self.context.rowids.last.set(rowid_before);
-            self.count(0);
-        })?;
+        if let Err(error) = result {
+            self.context.rowids.restore(rowid_before);
+            // A statement that gives up runs again, and may ask for `changes()`.
+            if !self.context.interrupt.is_trying() || error.kind() != ErrorKind::Interrupted {
+                self.count(0);
+            }
+            return Err(self.end_if_interrupted(error));
+        }
         self.count(changed.rows);
-        failure.map_or(Ok(Some((changed.returned, Some(changed.rows)))), Err)
+        changed.failure.map_or(Ok(Some(changed.rows)), Err)
     }
 
     /// The snapshot of a statement whose result depends on rows, and that no commit will check.
@@ -92,55 +99,57 @@ impl Session {
         is_unchecked.then(|| transaction.snapshot())
     }
 
-    /// Gives the error of `OR FAIL` beside the result, as the rows before that error stay.
+    /// Runs the current write in the open transaction. After an error none of its rows is written,
+    /// or else the transaction is a single statement's, which the caller rolls back.
     pub(crate) fn change_atomically(
         &mut self,
         values: &[SqlValue<'_>],
-    ) -> Result<(Changed, Option<Error>), Error> {
+        changed: &mut Changed,
+    ) -> Result<(), Error> {
         let open = self.context.use_open()?;
+        let transaction = open.transaction();
         self.catch_up_savepoints(&open);
-        if let Some((rows, returned)) = self.write_directly(open.transaction(), values) {
-            let returned = Vec::from_iter(returned);
-            return Ok((Changed { rows, returned, ..Changed::default() }, None));
-        }
-        self.note_read();
-        self.join_sqlite()?;
-        let savepoint = self.explicit.is_some().then(|| open.transaction().savepoint());
-        let change = current_change(&mut self.cache);
-        self.context.uncommitted.borrow_mut().begin_statement(open.transaction().writes());
-        let (changed, result) = change.run(&self.context, values, self.explicit.is_none());
-        let violated = |on_violation| {
-            changed.on_violation == on_violation
-                && result.as_ref().is_err_and(|error| error.kind() == ErrorKind::Constraint)
+        let situation = Situation {
+            context: &self.context,
+            transaction,
+            is_inside: self.explicit.is_some(),
+            may_add: self.explicit.as_ref().is_none_or(|explicit| explicit.may_add()),
         };
-        let (stays, ends) =
-            (result.is_ok() || violated(OnViolation::Fail), violated(OnViolation::Rollback));
-        if let Some(savepoint) = savepoint {
-            if !stays {
-                open.transaction().rollback_to(&savepoint)?;
+        let (change, direct) = current_change(&mut self.cache);
+        let result = change.run(direct, situation, values, (changed, &mut self.rows));
+        if let Some(explicit) = &mut self.explicit {
+            match result {
+                Ok(Wrote::Inserted) => {}
+                Ok(Wrote::Added(handle)) => explicit.added.push(handle),
+                Ok(Wrote::AfterReading) | Err(_) => explicit.has_read = true,
             }
-            open.transaction().release(savepoint)?;
-            self.context.uncommitted.borrow_mut().end_statement(open.transaction().writes());
         }
         drop(open);
-        if ends && self.explicit.is_some() {
-            self.end(false)?;
-        }
-        match result {
-            Err(error) if !stays => Err(error),
-            result => Ok((changed, result.err())),
+        let Err(error) = result else { return Ok(()) };
+        match changed.on_violation {
+            _ if error.kind() != ErrorKind::Constraint => Err(error),
+            OnViolation::Fail => {
+                changed.failure = Some(error);
+                Ok(())
+            }
+            OnViolation::Rollback if self.explicit.is_some() => self.end(false).and(Err(error)),
+            _ => Err(error),
         }
     }
 
     fn commit_change(
         &mut self,
         values: &[SqlValue<'_>],
-        mut changed: Changed,
-    ) -> Result<Changed, Error> {
-        if let Some(committed) = self.commit_engine()? {
-            self.return_again(values, &mut changed, &committed);
+        changed: &mut Changed,
+    ) -> Result<(), Error> {
+        self.prepare_commit()?;
+        if let Some(committed) = self.commit_engine()?
+            && let Some(written) = &mut changed.written
+        {
+            self.context.interrupt.stop_trying();
+            self.return_again(values, written, &committed);
         }
-        Ok(changed)
+        Ok(())
     }
 
     /// Runs `RETURNING` again with the numbers that the commit gave. The statement has committed,
@@ -148,22 +157,30 @@ impl Session {
     pub(crate) fn return_again(
         &mut self,
         values: &[SqlValue<'_>],
-        changed: &mut Changed,
+        written: &mut Returned,
         committed: &Committed,
     ) {
-        if current_change(&mut self.cache).resolve(changed, committed)
-            && self
-                .enter(Access::ReadOnly, Isolation::Snapshot, &mut Attempts::default())
-                .unwrap_or(false)
-        {
-            let change = current_change(&mut self.cache);
-            // A time limit must not cost a committed statement its numbers.
-            let check = self.context.interrupt.set_check(None);
-            let _ = change.evaluate_returning(&self.context, values, changed);
-            self.context.interrupt.set_check(check);
+        let (change, direct) = current_change(&mut self.cache);
+        let needs_sqlite = direct.is_none();
+        if !change.resolve(written, committed) {
+            return;
         }
+        let mut enter =
+            || self.enter(Access::ReadOnly, Isolation::Snapshot, &mut Attempts::default());
+        if needs_sqlite && !enter().unwrap_or(false) {
+            return;
+        }
+        let (change, direct) = current_change(&mut self.cache);
+        // A time limit must not cost a committed statement its numbers.
+        let check = self.context.interrupt.set_check(None);
+        let mut rows = Batch::default();
+        if change.evaluate_returning(direct, &self.context, values, (written, &mut rows)).is_ok() {
+            self.rows = rows;
+        }
+        self.context.interrupt.set_check(check);
     }
 
+    #[inline]
     pub(crate) fn count(&self, changed_rows: u64) {
         let Counters { changes, total_changes, .. } = &*self.context.counters;
         changes.set(Some(changed_rows as i64));
@@ -171,9 +188,11 @@ impl Session {
     }
 }
 
-fn current_change(cache: &mut Cache) -> &mut Change {
-    match &mut cache.current_mut().action {
-        Action::Change(change) => change,
+#[inline]
+fn current_change(cache: &mut Cache) -> (&mut Change, Option<&Direct>) {
+    let prepared = cache.current_mut();
+    match &mut prepared.action {
+        Action::Change(change) => (change, prepared.kept.direct.as_ref()),
         _ => unreachable!("the caller has looked at the action"),
     }
 }

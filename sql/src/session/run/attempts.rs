@@ -15,7 +15,6 @@ use quorate::{CommitError, FreshError, Freshness, Index, Isolation};
 use crate::direct::Direct;
 use crate::error::engine;
 use crate::memory::WRITE_SET_BYTES;
-use crate::session::Done;
 use crate::session::compile::prepare::Action;
 use crate::turns::Turn;
 use crate::{Error, ErrorKind, Session};
@@ -65,9 +64,9 @@ impl Session {
     #[inline]
     pub(crate) fn judge(
         &mut self,
-        result: Result<Option<Done>, Error>,
+        result: Result<Option<u64>, Error>,
         attempts: &mut Attempts,
-    ) -> Result<Option<Done>, Error> {
+    ) -> Result<Option<u64>, Error> {
         match (result, attempts.weakened) {
             (Ok(Some(done)), Some(why)) => {
                 self.warn(&format!(
@@ -85,12 +84,14 @@ impl Session {
     fn prepare_again(&mut self, error: Error, attempts: &mut Attempts) -> Result<(), Error> {
         let may_weaken = self.isolation.is_none() && attempts.weakened.is_none();
         if may_weaken && has_read_too_much(&error) {
+            self.context.interrupt.begin_long_work()?;
             attempts.weakened = Some("it read too many rows to check for conflicts");
             return self.take_turn(attempts);
         }
         if error.kind() != ErrorKind::Conflict {
             return Err(error);
         }
+        self.context.interrupt.begin_long_work()?;
         attempts.losses += 1;
         if attempts.losses >= self.database.params().transact_attempts {
             return Err(match error.into_engine()? {

@@ -11,12 +11,12 @@ use std::rc::Rc;
 use quorate::forks::floats::with_standard_floats;
 use quorate::{Access, CommitHandle, CommitOptions, Committed, FreshError, Transaction};
 
+use crate::context::Open;
 use crate::error::engine;
 use crate::rowid::LastRow;
 use crate::session::compile::prepare::Action;
 use crate::session::run::attempts::{Attempts, has_read_too_much, unconfirmed};
 use crate::session::run::change::Changed;
-use crate::value::OwnedRow;
 use crate::write::Written;
 use crate::{Batch, Error, Params, Session, turns};
 
@@ -29,7 +29,8 @@ pub enum Deferred {
     /// It wrote nothing, but this node may lack commits that would change that. Run it again after
     /// a linearizable read.
     Unconfirmed(Unconfirmed),
-    /// Nothing was written: the statement must wait, or the caller refused its commit.
+    /// Nothing was written: the statement must wait or needs more than its budget, or the caller
+    /// refused its commit.
     Declined,
 }
 
@@ -39,11 +40,11 @@ pub struct Incomplete {
     changed_rows: u64,
     /// The rows that `RETURNING` reads.
     written: Option<Vec<Written>>,
-    returned: Vec<OwnedRow>,
+    returned: Batch,
     /// The error of `OR FAIL`, which is reported after the commit.
     failure: Option<Error>,
     last_row: LastRow,
-    is_last_row_new: bool,
+    has_inserted: bool,
     /// The address of the dictionary that `written` belongs to.
     dictionary: usize,
 }
@@ -56,10 +57,8 @@ pub struct Completed {
     pub rows: Batch,
     /// How many rows it has changed.
     pub changed_rows: u64,
-    /// The rowid of the last row that the statement's session has inserted.
+    /// The rowid of the last row that the statement has inserted.
     pub last_rowid: Option<i64>,
-    /// That rowid differs from the one before the statement.
-    pub is_last_rowid_new: bool,
 }
 
 /// The violated constraint of a statement that no commit checks, if there is one.
@@ -77,7 +76,8 @@ impl Unconfirmed {
 impl Session {
     /// Runs an INSERT, UPDATE or DELETE outside of `BEGIN`, and submits its commit if `may_submit`
     /// gives options for it. `is_fresh` says that the node has caught up since the statement was
-    /// given. The caller has waited for the session's freshness.
+    /// given. The caller has selected the statement, and has waited for the session's freshness.
+    /// `may_block` is as in a [`Call`](crate::Call).
     ///
     /// # Errors
     ///
@@ -87,6 +87,7 @@ impl Session {
         sql: &str,
         params: Params<'_>,
         is_fresh: bool,
+        may_block: bool,
         may_submit: impl FnOnce(&Transaction<'_>) -> Option<CommitOptions>,
     ) -> Result<Deferred, Error> {
         self.finish();
@@ -96,7 +97,11 @@ impl Session {
         self.context.interrupt.clear();
         self.leave();
         let last_row_before = self.context.rowids.last.get();
-        let deferred = with_standard_floats(|| self.defer(sql, params, is_fresh, may_submit));
+        self.context.rowids.is_last_new.set(false);
+        let deferred =
+            self.within_budget(may_block, |it| it.defer(sql, params, is_fresh, may_submit));
+        let deferred = deferred.map(|deferred| deferred.unwrap_or(Deferred::Declined));
+        self.rows.clear();
         self.rollback_engine();
         self.context.rowids.last.set(last_row_before);
         self.pass_on_warning();
@@ -125,28 +130,22 @@ impl Session {
         if let Some(failure) = statement.failure {
             return Err(failure);
         }
-        let mut changed = Changed {
-            written: statement.written.map(Rc::new),
-            returned: statement.returned,
-            ..Changed::default()
-        };
+        let last_rowid = self.last_insert_rowid().filter(|_| statement.has_inserted);
+        let mut rows = statement.returned;
         let is_same_schema = |session: &Session| address(session) == statement.dictionary;
-        if changed.written.is_some()
+        if let Some(written) = statement.written
             && is_same_schema(self)
             && self.describe(sql).is_ok()
             && is_same_schema(self)
             && let Ok(values) = params.in_order(&self.cache.current().description.parameters)
         {
             self.note_statement();
-            with_standard_floats(|| self.return_again(&values, &mut changed, committed));
+            self.rows = rows;
+            with_standard_floats(|| self.return_again(&values, &mut Rc::new(written), committed));
             self.rollback_engine();
+            rows = std::mem::take(&mut self.rows);
         }
-        Ok(Completed {
-            rows: Batch::of(changed.returned),
-            changed_rows: statement.changed_rows,
-            last_rowid: self.last_insert_rowid(),
-            is_last_rowid_new: statement.is_last_row_new,
-        })
+        Ok(Completed { rows, changed_rows: statement.changed_rows, last_rowid })
     }
 
     fn defer(
@@ -168,8 +167,8 @@ impl Session {
             }
         };
         self.follow_data(sql)?;
-        let last_row_before = self.context.rowids.last.get();
-        let result = self.change_atomically(&values);
+        let mut changed = Changed::default();
+        let result = self.change_atomically(&values, &mut changed);
         if self.may_miss_commits()
             && !is_fresh
             && self.unchecked_snapshot(result.as_ref().err()).is_some()
@@ -177,23 +176,23 @@ impl Session {
         {
             return Ok(Deferred::Unconfirmed(Unconfirmed(result.err())));
         }
-        let (changed, failure) = result?;
+        result?;
         let Some(options) = may_submit(self.context.use_open()?.transaction()) else {
             return Ok(Deferred::Declined);
         };
-        let open = self.take_open().expect("the statement has just used it");
-        let last_row = self.context.rowids.last.get();
+        let mut open = self.take_open().expect("the statement has just used it");
         let statement = Incomplete {
             changed_rows: changed.rows,
             written: changed.written.map(Rc::unwrap_or_clone),
-            returned: changed.returned,
-            failure,
-            last_row,
-            is_last_row_new: last_row != last_row_before,
+            returned: std::mem::take(&mut self.rows),
+            failure: changed.failure,
+            last_row: self.context.rowids.last.get(),
+            has_inserted: self.context.rowids.is_last_new.get(),
             dictionary: std::ptr::from_ref(open.transaction().dictionary()).addr(),
         };
-        let (connection, submitted) = open.end(|it| it.commit_async(options));
-        self.connection = Some(connection);
+        let submitted = Open::own(&mut open)
+            .with_transaction(|it| it.take().expect("it was open").commit_async(options));
+        self.close(open);
         Ok(Deferred::Submitted(submitted.map_err(engine)?, statement))
     }
 }

@@ -1,122 +1,45 @@
-//! What a driver for another language needs to be fast: notes that stay with a compiled statement,
-//! and rows in batches that borrow nothing. None of it is public interface.
+//! What a driver for another language needs to be fast: a statement in one call, and notes that
+//! stay with its compiled form. None of it is public interface.
 
 use std::any::Any;
 use std::sync::Arc;
 
-use crate::direct::Direct;
-use crate::memory::{GATHERED_ROW_BYTES, Meter, length};
-use crate::{Carried, Description, Error, ErrorKind, Rows, Series, Session, SqlValue};
+use quorate::Transaction;
+use quorate::forks::floats::with_standard_floats;
 
-/// A batch of a limited number of rows also ends at this size.
-const BATCH_BYTES: usize = 256 << 10;
+use crate::direct::Direct;
+use crate::{Batch, Carried, Description, Error, ErrorKind, Params, Rows, Session};
 
 /// What the session keeps beside a compiled statement.
 #[derive(Default)]
 pub(crate) struct Kept {
     pub(crate) direct: Option<Direct>,
+    /// Its last run went beyond the budget, so the next one is not tried.
+    pub(crate) was_long: bool,
     note: Option<Arc<dyn Any + Send + Sync>>,
 }
 
-/// Copies of rows. Those of a query share one buffer for their texts.
-#[derive(Debug, Default)]
-pub struct Batch {
-    /// The rows of a statement that was complete, in place of the cells.
-    whole: Vec<Vec<SqlValue<'static>>>,
-    /// The columns of a whole table, in place of the cells.
-    series: Vec<Series>,
-    cells: Vec<Cell>,
-    texts: String,
-    blobs: Vec<u8>,
-    width: usize,
-    rows: usize,
+/// How [`Session::call`] runs a statement.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Call<'t> {
+    /// Without this the statement is tried, with a budget of some hundred rows and a small commit.
+    pub may_block: bool,
+    /// A query stops after about so many rows, and [`Session::resume`] gives the others.
+    pub most: Option<usize>,
+    /// The application's transaction, as for [`Session::query_in`].
+    pub lent: Option<&'t Transaction<'t>>,
 }
 
-#[derive(Debug)]
-enum Cell {
-    Null,
-    Integer(i64),
-    Real(f64),
-    /// Its start and its length.
-    Text(usize, u32),
-    Blob(usize, u32),
-}
-
-impl Batch {
-    pub(crate) fn of(whole: Vec<Vec<SqlValue<'static>>>) -> Batch {
-        Batch { rows: whole.len(), whole, ..Batch::default() }
-    }
-
-    pub(crate) fn of_series(series: Vec<Series>, rows: usize) -> Batch {
-        Batch { series, rows, ..Batch::default() }
-    }
-
-    /// A column, if the batch is kept by columns.
-    #[inline]
-    pub fn series(&self, column: usize) -> Option<&Series> {
-        self.series.get(column)
-    }
-
-    /// The number of rows.
-    pub fn rows(&self) -> usize {
-        self.rows
-    }
-
-    /// The value at a row and column, which must exist.
-    #[inline]
-    pub fn get(&self, row: usize, column: usize) -> SqlValue<'_> {
-        if let Some(row) = self.whole.get(row) {
-            return row[column].borrowed();
-        }
-        if let Some(series) = self.series(column) {
-            return series.get(row);
-        }
-        match self.cells[row * self.width + column] {
-            Cell::Null => SqlValue::Null,
-            Cell::Integer(number) => SqlValue::Integer(number),
-            Cell::Real(number) => SqlValue::Real(number),
-            Cell::Text(start, bytes) => self.texts[start..start + bytes as usize].into(),
-            Cell::Blob(start, bytes) => self.blobs[start..start + bytes as usize].into(),
-        }
-    }
-
-    /// Copies at most so many rows, or all. True if more may follow.
-    pub(crate) fn fill(&mut self, rows: &mut Rows<'_>, most: Option<usize>) -> Result<bool, Error> {
-        let mut meter = Meter::default();
-        self.width = rows.columns().len();
-        self.cells.reserve(32);
-        while let Some(row) = rows.next()? {
-            meter.add(GATHERED_ROW_BYTES)?;
-            row.values().try_for_each(|value| self.put(&value, &mut meter))?;
-            self.rows += 1;
-            let bytes = self.texts.len() + self.blobs.len() + size_of_val(&self.cells[..]);
-            if most.is_some_and(|most| self.rows >= most || bytes >= BATCH_BYTES) {
-                return Ok(true);
-            }
-        }
-        Ok(false)
-    }
-
-    #[inline(always)]
-    fn put(&mut self, value: &SqlValue<'_>, meter: &mut Meter) -> Result<(), Error> {
-        meter.add(size_of::<SqlValue<'_>>() as u64 + length(value))?;
-        let bytes = || u32::try_from(length(value)).expect("a value has at most 256 MiB");
-        self.cells.push(match value {
-            SqlValue::Null => Cell::Null,
-            SqlValue::Integer(number) => Cell::Integer(*number),
-            SqlValue::Real(number) => Cell::Real(*number),
-            SqlValue::Text(text) => {
-                self.texts.reserve(text.len().max(512));
-                self.texts.push_str(text);
-                Cell::Text(self.texts.len() - text.len(), bytes())
-            }
-            SqlValue::Blob(blob) => {
-                self.blobs.extend_from_slice(blob);
-                Cell::Blob(self.blobs.len() - blob.len(), bytes())
-            }
-        });
-        Ok(())
-    }
+/// A statement that [`Session::call`] has run.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct Ran {
+    /// As [`Rows::changed_rows`].
+    pub changed_rows: Option<u64>,
+    /// [`Session::last_insert_rowid`] is that of a row which this statement has inserted.
+    pub has_inserted: bool,
+    /// The query may have more rows.
+    pub goes_on: bool,
 }
 
 #[doc(hidden)]
@@ -126,6 +49,39 @@ impl Session {
     pub fn select(&mut self, sql: &str) -> bool {
         self.finish();
         !self.is_stale && self.has_current_tables() && self.cache.select(sql)
+    }
+
+    /// Runs the statement that was just selected or described, and puts its rows in place of those
+    /// in `rows`. The driver has waited for the session's freshness.
+    ///
+    /// None if the statement was tried and needs more than its budget. Nothing was done then.
+    #[inline]
+    pub fn call(
+        &mut self,
+        sql: &str,
+        params: Params<'_>,
+        call: Call<'_>,
+        rows: &mut Batch,
+    ) -> Result<Option<Ran>, Error> {
+        let ran = self.within_budget(call.may_block, |session| {
+            let changed_rows = match call.lent {
+                Some(transaction) => session.borrow(transaction, sql, params)?,
+                None => session.run(sql, params, true)?,
+            };
+            let goes_on = session.gather(call.most, true)?;
+            std::mem::swap(rows, &mut session.rows);
+            let has_inserted = session.context.rowids.is_last_new.get() && changed_rows.is_some();
+            Ok(Ran { changed_rows, has_inserted, goes_on })
+        });
+        self.rows.clear();
+        self.context.pause();
+        self.pass_on_warning();
+        ran
+    }
+
+    /// Says that a small commit waits for no disk and no other process, so a budget covers it.
+    pub fn set_quick_commits(&mut self) {
+        self.has_quick_commits = true;
     }
 
     /// The note of the statement that was just selected, described or run.
@@ -171,12 +127,40 @@ impl Session {
         if !self.is_streaming {
             return Err(Error::new(ErrorKind::Internal, "the query has ended; run it again"));
         }
-        Ok(Rows::new(self, Vec::new(), None))
+        Ok(Rows::new(self, None))
     }
 
     /// Has the wait for a commit call `check` every 20 ms. True leaves the commit in doubt.
     pub fn set_commit_check(&mut self, check: impl FnMut() -> bool + Send + 'static) {
         self.commit_check = Some(Box::new(check));
+    }
+}
+
+impl Session {
+    /// Does the work of the current statement. None if that was tried, and has given up.
+    #[inline]
+    pub(crate) fn within_budget<R>(
+        &mut self,
+        may_block: bool,
+        work: impl FnOnce(&mut Session) -> Result<R, Error>,
+    ) -> Result<Option<R>, Error> {
+        if !may_block && self.cache.current().kept.was_long {
+            return Ok(None);
+        }
+        self.context.interrupt.begin_budget(!may_block);
+        let result = with_standard_floats(|| work(self));
+        let was_trying = self.context.interrupt.stop_trying();
+        if let Some(prepared) = self.cache.current_if_any() {
+            prepared.kept.was_long = self.context.interrupt.is_long();
+        }
+        match result {
+            Err(error) if was_trying && error.kind() == ErrorKind::Interrupted => {
+                self.finish();
+                self.leave();
+                Ok(None)
+            }
+            result => result.map(Some),
+        }
     }
 }
 

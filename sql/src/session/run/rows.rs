@@ -1,24 +1,22 @@
 //! The result of a statement: its columns, and its rows one at a time.
 
+use quorate::forks::floats::with_standard_floats;
+
 use crate::direct::Running;
 use crate::memory::Meter;
 use crate::session::compile::prepare::Action;
 use crate::sqlite::Statement;
-use crate::value::OwnedRow;
 use crate::{Batch, Column, Error, Session, SqlValue};
 
 /// The rows of a statement. A query makes each one when it is asked for, from one snapshot.
 /// Dropping this ends the query; a statement that writes is complete before it gives any row.
 pub struct Rows<'s> {
     session: &'s mut Session,
-    /// The rows of a statement that is complete.
-    copied: std::vec::IntoIter<OwnedRow>,
-    current: OwnedRow,
+    /// The position of the next row of a statement that is complete.
+    next_row: usize,
     changed_rows: Option<u64>,
     /// The query outlives this, for [`Session::resume`].
     goes_on: bool,
-    /// The query has given no row yet.
-    pub(crate) is_at_start: bool,
 }
 
 /// One row, valid until the next one is asked for.
@@ -30,22 +28,15 @@ pub struct Row<'r> {
 
 #[derive(Clone, Copy)]
 enum Source<'r> {
-    Copied(&'r [SqlValue<'static>]),
+    Copied(&'r Batch, usize),
     Direct(&'r Running),
     Sqlite(&'r Statement),
 }
 
 impl<'s> Rows<'s> {
     #[inline]
-    pub(crate) fn new(session: &'s mut Session, rows: Vec<OwnedRow>, changed: Option<u64>) -> Self {
-        Rows {
-            session,
-            copied: rows.into_iter(),
-            current: Vec::new(),
-            changed_rows: changed,
-            goes_on: false,
-            is_at_start: false,
-        }
+    pub(crate) fn new(session: &'s mut Session, changed_rows: Option<u64>) -> Self {
+        Rows { session, next_row: 0, changed_rows, goes_on: false }
     }
 
     /// The columns; empty for a statement that gives no rows.
@@ -72,14 +63,13 @@ impl<'s> Rows<'s> {
     #[inline]
     pub fn next(&mut self) -> Result<Option<Row<'_>>, Error> {
         if !self.session.is_streaming {
-            let Some(row) = self.copied.next() else { return Ok(None) };
-            self.current = row;
-            return Ok(Some(Row {
-                source: Source::Copied(&self.current),
-                width: self.current.len(),
-            }));
+            if self.next_row == self.session.rows.rows() {
+                return Ok(None);
+            }
+            self.next_row += 1;
+            let source = Source::Copied(&self.session.rows, self.next_row - 1);
+            return Ok(Some(Row { source, width: self.session.rows.width() }));
         }
-        self.is_at_start = false;
         if !self.session.step()? {
             return Ok(None);
         }
@@ -95,11 +85,12 @@ impl<'s> Rows<'s> {
     /// Copies of all remaining rows. Errors as [`Rows::next`], and
     /// [`ErrorKind::Memory`](crate::ErrorKind) if they need more than `PRAGMA memory_limit`.
     pub fn into_vec(mut self) -> Result<Vec<Vec<SqlValue<'static>>>, Error> {
+        let mut rows = Vec::new();
         // A statement that is complete has counted its rows, and must not fail after its commit.
-        let (mut rows, mut meter) = (self.copied.by_ref().collect::<Vec<_>>(), Meter::default());
+        let mut meter = self.is_streamed().then(Meter::default);
         while let Some(row) = self.next()? {
             let mut copy = Vec::with_capacity(row.width);
-            meter.gather(row.values(), |value| copy.push(value))?;
+            row.copy(&mut meter, &mut copy)?;
             rows.push(copy);
         }
         Ok(rows)
@@ -107,33 +98,19 @@ impl<'s> Rows<'s> {
 
     /// As [`Rows::into_vec`], with the values of all rows in one list, row after row.
     pub fn into_values(mut self) -> Result<Vec<SqlValue<'static>>, Error> {
-        let mut values: Vec<_> = self.copied.by_ref().flatten().collect();
-        let mut meter = Meter::default();
+        let mut values = Vec::new();
+        let mut meter = self.is_streamed().then(Meter::default);
         while let Some(row) = self.next()? {
-            meter.gather(row.values(), |value| values.push(value))?;
+            row.copy(&mut meter, &mut values)?;
         }
         Ok(values)
     }
 
-    /// Copies of all rows, or of about `most` and true if the query goes on.
+    /// The further rows of a query that goes on: all, or about `most` and true if there are more.
     #[doc(hidden)]
-    #[inline]
     pub fn into_batch(mut self, most: Option<usize>) -> Result<(Batch, bool), Error> {
-        if !self.session.is_streaming {
-            return Ok((Batch::of(std::mem::take(&mut self.copied).collect()), false));
-        }
-        // A query that goes on cannot give its snapshot up. A node or guest must apply commits all
-        // the same, so one forgotten cursor would in the end stop all its transactions.
-        let most = most.filter(|_| !self.session.may_lag);
-        if most.is_none()
-            && self.is_at_start
-            && let Some(batch) = self.session.read_whole_table()?
-        {
-            return Ok((batch, false));
-        }
-        let mut batch = Batch::default();
-        self.goes_on = batch.fill(&mut self, most)?;
-        Ok((batch, self.goes_on))
+        self.goes_on = with_standard_floats(|| self.session.gather(most, false))?;
+        Ok((std::mem::take(&mut self.session.rows), self.goes_on))
     }
 
     /// True while the rows come from a query that runs, and not from a statement that is complete.
@@ -150,12 +127,57 @@ impl<'s> Rows<'s> {
     }
 }
 
+impl Session {
+    /// Copies the rows of a query that streams them into `self.rows`: all, or about `most`. True if
+    /// the query goes on. `is_at_start` says that it has given none yet.
+    #[inline]
+    pub(crate) fn gather(&mut self, most: Option<usize>, is_at_start: bool) -> Result<bool, Error> {
+        if !self.is_streaming {
+            return Ok(false);
+        }
+        // A query that goes on cannot give its snapshot up. A node or guest must apply commits all
+        // the same, so one forgotten cursor would in the end stop all its transactions.
+        let gathered = self.copy_rows(most.filter(|_| !self.may_lag), is_at_start);
+        if !matches!(gathered, Ok(true)) {
+            self.finish();
+        }
+        gathered.map_err(|error| self.error_of_query(error))
+    }
+
+    fn copy_rows(&mut self, most: Option<usize>, is_at_start: bool) -> Result<bool, Error> {
+        if most.is_none()
+            && is_at_start
+            && let Some(batch) = self.read_whole_table()?
+        {
+            self.rows = batch;
+            return Ok(false);
+        }
+        let prepared = self.cache.current_mut();
+        let width = prepared.description.columns.len();
+        let mut filling = self.rows.fill(width, &self.context.interrupt);
+        if let Some(running) = &mut self.running {
+            return running.fill(&self.context, &mut filling, most);
+        }
+        let (Action::Read(statement) | Action::Describe(statement)) = &mut prepared.action else {
+            return Ok(false);
+        };
+        while statement.step()? {
+            filling.push_row((0..width).map(|column| statement.value(column)))?;
+            if filling.has_enough(most) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}
+
 impl Drop for Rows<'_> {
     #[inline]
     fn drop(&mut self) {
         if !self.goes_on {
             self.session.finish();
         }
+        self.session.rows.clear();
         self.session.context.pause();
         self.session.pass_on_warning();
     }
@@ -171,7 +193,7 @@ impl<'r> Row<'r> {
     pub fn get(&self, column: usize) -> SqlValue<'r> {
         assert!(column < self.width, "column {column} of a row with {}", self.width);
         match self.source {
-            Source::Copied(values) => values[column].borrowed(),
+            Source::Copied(rows, row) => rows.get(row, column),
             Source::Direct(running) => running.value(column),
             Source::Sqlite(statement) => statement.value(column),
         }
@@ -181,6 +203,19 @@ impl<'r> Row<'r> {
     pub fn values(&self) -> impl ExactSizeIterator<Item = SqlValue<'r>> + use<'r> {
         let row = *self;
         (0..row.width).map(move |column| row.get(column))
+    }
+
+    #[inline]
+    fn copy(
+        &self,
+        meter: &mut Option<Meter>,
+        to: &mut Vec<SqlValue<'static>>,
+    ) -> Result<(), Error> {
+        match meter {
+            Some(meter) => meter.gather(self.values(), |value| to.push(value))?,
+            None => to.extend(self.values().map(SqlValue::into_owned)),
+        }
+        Ok(())
     }
 }
 

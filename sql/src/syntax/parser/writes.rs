@@ -1,6 +1,10 @@
-//! INSERT, UPDATE and DELETE.
+//! INSERT, UPDATE and DELETE. The session makes a query of their clauses, so a clause that the
+//! parser cannot follow still gets its span.
 
-use super::super::{Assignment, Common, OnViolation, SourceId, SourceKind, Upsert, Verb, Write};
+use super::super::{
+    Assignment, Common, ExprId, Node, OnViolation, QueryId, SourceId, SourceKind, Upsert, Verb,
+    Write,
+};
 use super::Parser;
 
 const ON_VIOLATION: [(&str, OnViolation); 5] = [
@@ -26,6 +30,7 @@ impl Parser<'_> {
             rows: None,
             assignments: Vec::new(),
             from: Vec::new(),
+            from_span: None,
             filter: None,
             cut: None,
             upserts: Vec::new(),
@@ -35,15 +40,7 @@ impl Parser<'_> {
         if verb == Verb::Insert {
             write.columns = Some(self.column_names()?).filter(|names| !names.is_empty());
         }
-        let start = self.mark();
-        if self.rows(&mut write).is_none() || !(self.is_at_end() || self.sees_clause_of_write()) {
-            // The session needs the clauses that follow, and SQLite can run the rest as it is.
-            self.skip(&start, Self::sees_clause_of_write);
-            write.rows = None;
-            write.assignments.clear();
-            write.from.clear();
-            write.filter = None;
-        }
+        self.rows(&mut write)?;
         write.cut = (!self.is_at_end()).then_some(self.at);
         while verb == Verb::Insert && self.take_all(&["ON", "CONFLICT"]) {
             write.upserts.push(self.upsert()?);
@@ -97,24 +94,66 @@ impl Parser<'_> {
             Verb::Insert if self.take_all(&["DEFAULT", "VALUES"]) => {
                 write.columns = Some(Vec::new())
             }
-            Verb::Insert => write.rows = Some(self.query()?),
+            Verb::Insert => write.rows = Some(self.new_rows()?),
             Verb::Update => {
                 self.expect("SET")?;
                 write.assignments = self.list(Self::assignment)?;
-                write.from = self.clause(&["FROM"], Self::joins)?;
-                write.filter = self.condition("WHERE")?;
+                if self.take("FROM") {
+                    self.joined_tables(write)?;
+                }
+                write.filter = self.filter()?;
             }
-            Verb::Delete => write.filter = self.condition("WHERE")?,
+            Verb::Delete => write.filter = self.filter()?,
         }
         Some(())
+    }
+
+    fn new_rows(&mut self) -> Option<QueryId> {
+        let start = self.mark();
+        if let Some(query) = self.query().filter(|_| self.sees_end_of_rows()) {
+            return Some(query);
+        }
+        Some(self.skip_query(&start)).filter(|_| self.at > start.at)
+    }
+
+    fn joined_tables(&mut self, write: &mut Write) -> Option<()> {
+        let start = self.mark();
+        let is_end = |it: &Self| it.sees("WHERE") || it.sees_end_of_rows();
+        match self.joins().filter(|_| is_end(self)) {
+            Some(joins) => write.from = joins,
+            None => self.skip(&start, is_end),
+        }
+        write.from_span = Some(self.since(start.at));
+        (self.at > start.at).then_some(())
+    }
+
+    fn filter(&mut self) -> Option<Option<ExprId>> {
+        self.clause(&["WHERE"], |it| it.expression_until(Self::sees_end_of_rows).map(Some))
     }
 
     fn assignment(&mut self) -> Option<Assignment> {
         let from = self.at;
         let columns = if self.sees("(") { self.column_names()? } else { vec![self.name()?] };
         self.take_any(&["=", "=="]).then_some(())?;
-        let value = self.clause_expression()?;
+        let value = self.expression_until(|it| {
+            let is_operator = it.tree.tokens[it.at - 1].is("DISTINCT");
+            it.sees_any(&[",", "FROM", "WHERE"]) && !is_operator || it.sees_end_of_rows()
+        })?;
         Some(Assignment { span: self.since(from), columns, value })
+    }
+
+    /// An expression that reaches to the first token that `is_end` accepts.
+    fn expression_until(&mut self, is_end: impl Fn(&Self) -> bool) -> Option<ExprId> {
+        let start = self.mark();
+        if let Some(expression) = self.expression().filter(|_| is_end(self)) {
+            return Some(expression);
+        }
+        self.skip(&start, is_end);
+        (self.at > start.at).then(|| self.add(start.at, start.lengths[0], Node::Skipped))
+    }
+
+    fn sees_end_of_rows(&self) -> bool {
+        self.is_at_end() || self.sees_clause_of_write()
     }
 
     /// From behind `ON CONFLICT`.

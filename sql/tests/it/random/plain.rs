@@ -50,7 +50,7 @@ impl Author<'_> {
     }
 
     /// `FROM` with a condition along an index, and an order without ties along the rest of it.
-    fn rows_and_order(&self, table: &Table) -> (String, String) {
+    pub(super) fn rows_and_order(&self, table: &Table) -> (String, String) {
         let dice = self.dice;
         let (mut condition, mut rest) = self.arm(table);
         if dice.one_in(3) {
@@ -112,7 +112,7 @@ impl Author<'_> {
     }
 
     /// Mostly a value that the column can hold.
-    fn fitting(&self, column: &Column) -> String {
+    pub(super) fn fitting(&self, column: &Column) -> String {
         let value = *self.dice.pick(column.kind.values);
         match self.dice.below(12) {
             0 => self.constant(column.kind),

@@ -263,10 +263,10 @@ class Sql(Job[Result]):
 
     def succeed(self, outcome: Any) -> None:
         self.ticket = None
-        self.is_due = not outcome
-        if outcome:
+        self.is_due = not isinstance(outcome, Result)
+        if not self.is_due:
             self.is_done = True
-            self.result = Result(*outcome)
+            self.result = outcome
 
     def _block(self) -> None:
         self.succeed(self.statement.finish())

@@ -15,7 +15,8 @@ from ._exceptions import InterfaceError, ProgrammingError, translate, translated
 
 # Not called through ``self``, since a program's subclass may have such names of its own.
 _Native = _native.SqlCursor
-_execute, _one = _Native._execute, _Native._one
+_execute = _Native.execute
+_one = _Native._one
 
 
 class Connection:
@@ -146,6 +147,7 @@ class Cursor(_native.SqlCursor):
 
     #: The default number of rows for ``fetchmany``.
     arraysize = 1
+    connection: Connection
 
     def __init__(self, connection: Connection) -> None:
         self.connection = connection
@@ -177,10 +179,7 @@ class Cursor(_native.SqlCursor):
 
     def execute(self, operation: str, parameters: Parameters | None = None) -> Cursor:
         """Runs one statement, with a sequence for ``?`` or a mapping for ``:name``."""
-        try:
-            _execute(self, self.connection._session, operation, parameters)
-        except _errors.Error as error:
-            translate(error)
+        _execute(self, operation, parameters)
         return self
 
     @translated
@@ -214,9 +213,6 @@ class Cursor(_native.SqlCursor):
     def close(self) -> None:
         """Frees its rows. ``rowcount`` and ``lastrowid`` stay."""
         _Native._close(self)
-
-    def __iter__(self) -> Cursor:
-        return self
 
     def __enter__(self) -> Cursor:
         return self
