@@ -6,6 +6,7 @@
 
 use std::sync::atomic::Ordering;
 
+use quorate_forks::locks::MutexGuard;
 use quorate_schema::Dictionary;
 
 use crate::database::Shared;
@@ -13,7 +14,11 @@ use crate::open_writers::OpenWriter;
 use crate::store::{Given, REPLICATED};
 use crate::transaction::Pinned;
 use crate::write_set::WriteSet;
+use crate::writer::Writer;
 use crate::{Index, Outcome, ReadSet, Refusal, TransactionId};
+
+/// The writer's lock, if the committer has taken it ahead.
+pub(crate) type Locked<'s> = Option<MutexGuard<'s, Writer>>;
 
 /// The origin of all transactions of a standalone database.
 pub(crate) const ORIGIN: u128 = 0;
@@ -37,16 +42,18 @@ pub(crate) fn commit(
     write_set: &mut WriteSet<'_>,
     (reads, local_reads): (&ReadSet, &ReadSet),
     (snapshot, open_writer): (Pinned<'_>, Option<OpenWriter<'_>>),
+    locked: Locked<'_>,
 ) -> Result<(Index, TransactionId, Vec<Given>), Refusal> {
     debug_assert!(write_set.is_own, "a foreign write set would get a second id");
     debug_assert_eq!(write_set.snapshot, snapshot.meta.index, "another snapshot is pinned");
     debug_assert!(open_writer.is_some(), "the transaction's history may be forgotten");
     let read = &snapshot.meta;
     let footprint_of = |set: &WriteSet<'_>| set.footprint_in(dictionary, shared.key_points);
-    // Computed before the lock is taken, so that other writers need not wait for it.
+    // Computed before the lock is taken, so that other writers need not wait for it. Only a small
+    // commit has the lock already.
     let is_overtaken = shared.visible.load(Ordering::Relaxed) != read.index.0;
     let mut footprint = is_overtaken.then(|| footprint_of(write_set));
-    let mut writer = shared.writer.lock();
+    let mut writer = locked.unwrap_or_else(|| shared.writer.lock());
     writer.expect_dictionary(read)?;
     let index = writer.root().index.next();
     let id = TransactionId { origin: ORIGIN, sequence: index.0 };

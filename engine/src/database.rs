@@ -136,6 +136,7 @@ impl Database {
     }
 
     /// Documented as `quorate::Database::dictionary`.
+    #[inline]
     pub fn dictionary(&self) -> &Dictionary {
         &self.shared.visible_dictionary().dictionary
     }
@@ -583,6 +584,7 @@ impl Shared {
     }
 
     /// The dictionary of the newest state that transactions can read.
+    #[inline]
     pub(crate) fn visible_dictionary(&self) -> &Known {
         match self.own_attachment() {
             None => self.dictionaries.visible(),

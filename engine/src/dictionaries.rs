@@ -116,6 +116,7 @@ impl Dictionaries {
     }
 
     /// The dictionary of the newest state that transactions can read.
+    #[inline]
     pub(crate) fn visible(&self) -> &Known {
         self.of(DictionaryId(self.visible.load(Ordering::Acquire)))
     }

@@ -106,12 +106,12 @@ pub use ring::Ring;
 pub use schema_change::{GapCount, classes_to_read};
 pub use statistics::{ClassStatistics, Counted, IndexStatistics, Statistics};
 pub use tasks::wake_task;
-#[doc(hidden)]
-pub use transaction::SearchProgress;
 pub use transaction::{
     Batch, CommitHandle, Committed, Cursor, Failed, Matches, Position, Record, Rows, Savepoint,
     Scan, Search, Transaction, panic_message,
 };
+#[doc(hidden)]
+pub use transaction::{Editor, SearchProgress};
 pub use workers::{
     Attachment, Checked, Handover, Life, NamedCommit, Owner, WorkerInfo, Workers, memory_layout,
 };

@@ -33,7 +33,7 @@ pub(crate) fn transact<R>(
         }
         let result = body(transaction)?;
         attempts += 1;
-        let last = match transaction.commit_and_wait(CommitOptions::default()) {
+        let last = match transaction.commit_and_wait(CommitOptions::default(), None) {
             Ok(committed) => return Ok((result, committed)),
             Err(last) if last.is_retryable() => last,
             Err(error) => return Err(error.into()),

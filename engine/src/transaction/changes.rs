@@ -131,6 +131,7 @@ impl Changes {
         self.list.is_empty() && self.deleted.is_empty()
     }
 
+    #[inline]
     pub(super) fn len(&self) -> usize {
         self.list.len() + self.deleted.len()
     }
@@ -138,6 +139,22 @@ impl Changes {
     /// The number of records without those in [`Deleted`].
     pub(super) fn listed(&self) -> usize {
         self.list.len()
+    }
+
+    /// A little more than the length of the committed images, if all writes are plain updates.
+    #[inline]
+    pub(super) fn plain_old_bytes(&self) -> Option<usize> {
+        let are_plain = !self.has_others && self.deleted.is_empty();
+        are_plain.then(|| (self.encoded.len() as i64 - self.growth_bytes) as usize)
+    }
+
+    /// Makes room for so many more plain updates of the length that the present ones have.
+    pub(super) fn reserve(&mut self, records: usize) {
+        let each_bytes = self.encoded.len().div_ceil(self.list.len().max(1)).max(1);
+        let records = records.min(MAX_WRITE_SET_BYTES / each_bytes);
+        // Without the memory they grow step by step, and the transaction may never need it.
+        let _ = self.list.try_reserve(records);
+        let _ = self.encoded.try_reserve(records * each_bytes);
     }
 
     /// About how long its part of the write set will be, without the `emptied` classes.

@@ -6,6 +6,7 @@ use quorate_schema::Dictionary;
 
 use super::handle::Underway;
 use super::{Numbers, Pinned, State, Transaction};
+use crate::alone::Locked;
 use crate::clock::Age;
 use crate::database::Shared;
 use crate::open_writers::OpenWriter;
@@ -85,12 +86,12 @@ impl Transaction<'_> {
     /// [`CommitError`]. After `InDoubt` the transaction may still commit, and after `NotEverywhere`
     /// it has committed; after any other error it has no effect.
     pub fn commit(mut self) -> Result<Committed, CommitError> {
-        self.commit_and_wait(CommitOptions::default())
+        self.commit_and_wait(CommitOptions::default(), None)
     }
 
     /// As [`Transaction::commit`], with another acknowledgement or time limit.
     pub fn commit_with(mut self, options: CommitOptions) -> Result<Committed, CommitError> {
-        self.commit_and_wait(options)
+        self.commit_and_wait(options, None)
     }
 
     /// Submits the commit and returns a handle that waits for its outcome. So one thread can have
@@ -108,7 +109,7 @@ impl Transaction<'_> {
     ///
     /// The errors of [`Transaction::commit`] that this node detects locally. Nothing was submitted.
     pub fn commit_async(mut self, options: CommitOptions) -> Result<CommitHandle, CommitError> {
-        self.begin_commit(options, CommitHandle::done, |_, handle| Ok(handle))
+        self.begin_commit((options, None), CommitHandle::done, |_, handle| Ok(handle))
     }
 
     /// The transaction is of no use afterwards. It is borrowed, since moving it takes long.
@@ -116,9 +117,10 @@ impl Transaction<'_> {
     pub(crate) fn commit_and_wait(
         &mut self,
         options: CommitOptions,
+        locked: Locked<'_>,
     ) -> Result<Committed, CommitError> {
         self.begin_commit(
-            CommitOptions { is_awaited: true, ..options },
+            (CommitOptions { is_awaited: true, ..options }, locked),
             |done| done,
             |this, handle| {
                 // Its snapshot would keep old versions during the wait.
@@ -133,7 +135,7 @@ impl Transaction<'_> {
     #[inline(always)]
     fn begin_commit<R>(
         &mut self,
-        options: CommitOptions,
+        (options, locked): (CommitOptions, Locked<'_>),
         done: impl FnOnce(Committed) -> R,
         pending: impl FnOnce(&mut Self, CommitHandle) -> Result<R, CommitError>,
     ) -> Result<R, CommitError> {
@@ -144,8 +146,8 @@ impl Transaction<'_> {
             self.state.get_mut().overlay.numbering.spend();
             return Ok(done(committed(&self.state.borrow(), self.snapshot().into(), None, None)));
         }
-        if self.is_alone() {
-            let result = self.commit_writes_alone(options);
+        if locked.is_some() || self.is_alone() {
+            let result = self.commit_writes_alone(options, locked);
             counters.count(&result);
             return result.map(done);
         }
@@ -160,20 +162,24 @@ impl Transaction<'_> {
 
     /// True if it writes replicated classes of a standalone database in memory.
     #[inline(always)]
-    fn is_alone(&self) -> bool {
-        self.state.borrow().overlay.kind == Some(Kind::Replicated)
+    pub(super) fn is_alone(&self) -> bool {
+        matches!(self.state.borrow().overlay.kind, Some(Kind::Replicated))
             && self.shared.commit_path.is_none()
             && self.shared.attached.is_none()
     }
 
     #[inline(always)]
-    fn commit_writes_alone(&mut self, options: CommitOptions) -> Result<Committed, CommitError> {
+    fn commit_writes_alone(
+        &mut self,
+        options: CommitOptions,
+        locked: Locked<'_>,
+    ) -> Result<Committed, CommitError> {
         self.prepare_commit()?;
         let state = self.state.borrow();
         let mut draft = self.empty_draft(&state.overlay);
         self.complete_draft(&state, &mut draft, options)?;
         let pins = (&mut self.snapshot, &mut self.open_writer);
-        commit_alone((self.shared, self.dictionary), pins, &state, &mut draft, options)
+        commit_alone((self.shared, self.dictionary), pins, &state, &mut draft, (options, locked))
     }
 
     #[inline(never)]
@@ -182,7 +188,7 @@ impl Transaction<'_> {
         options: CommitOptions,
     ) -> Result<CommitHandle, CommitError> {
         if self.is_alone() {
-            return self.commit_writes_alone(options).map(CommitHandle::done);
+            return self.commit_writes_alone(options, None).map(CommitHandle::done);
         }
         self.prepare_commit()?;
         let state = self.state.take();
@@ -437,13 +443,13 @@ pub(super) fn commit_alone(
     (snapshot, open_writer): (&mut Pinned<'_>, &mut Option<OpenWriter<'_>>),
     state: &State,
     draft: &mut Draft<'_>,
-    options: CommitOptions,
+    (options, locked): (CommitOptions, Locked<'_>),
 ) -> Result<Committed, CommitError> {
     debug_assert_eq!(draft.kind, Kind::Replicated, "local classes have their own order");
     debug_assert!(shared.commit_path.is_none(), "the commit path would be bypassed");
     let pins = (std::mem::replace(snapshot, Pinned::Ended(draft.snapshot)), open_writer.take());
     let reads = (&state.reads.replicated, &state.reads.local);
-    let done = alone::commit(shared, dictionary, draft.write_set(dictionary), reads, pins);
+    let done = alone::commit(shared, dictionary, draft.write_set(dictionary), reads, pins, locked);
     let (index, id, given) = done.map_err(Refusal::into_commit_error)?;
     let all = (options.acknowledge == Acknowledge::AllLive).then(|| vec![ALONE]);
     let acknowledged = Acknowledged { index, applied_by: all };

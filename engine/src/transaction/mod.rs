@@ -70,6 +70,7 @@ pub use batch::{Batch, Failed, panic_message};
 pub(crate) use commit::ALONE;
 pub use commit::Committed;
 pub use cursor::{Cursor, Position, Rows};
+pub use edit::Editor;
 pub use handle::CommitHandle;
 pub(crate) use handle::Underway;
 pub(crate) use numbers::Numbers;

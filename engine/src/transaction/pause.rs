@@ -2,7 +2,7 @@
 //! snapshot can be taken away, and noticing that it is asked to end.
 
 use super::{Pinned, Transaction};
-use crate::{CommitError, Error};
+use crate::{CommitError, Error, Index};
 
 impl Transaction<'_> {
     /// Lets the database take the snapshot away until [`Transaction::resume`], if old versions need
@@ -39,11 +39,16 @@ impl Transaction<'_> {
     ///
     /// [`CommitError::SnapshotEnded`]. The transaction stays paused for good, and commits only if
     /// it wrote nothing.
-    #[inline]
+    #[inline(always)]
     pub fn resume(&mut self) -> Result<(), CommitError> {
-        let (Pinned::Paused(_, index) | Pinned::Ended(index)) = self.snapshot else {
-            return Ok(());
-        };
+        match self.snapshot {
+            Pinned::Paused(_, index) | Pinned::Ended(index) => self.resume_at(index),
+            _ => Ok(()),
+        }
+    }
+
+    #[inline]
+    fn resume_at(&mut self, index: Index) -> Result<(), CommitError> {
         let snapshot = match std::mem::replace(&mut self.snapshot, Pinned::Ended(index)) {
             Pinned::Paused(paused, _) => paused.resume(),
             _ => None,

@@ -36,6 +36,7 @@ impl<'c> Transaction<'c> {
     /// True if this transaction has written to the record. So a program that held a copy of it from
     /// before can tell whether another transaction changed it since.
     #[doc(hidden)]
+    #[inline]
     pub fn has_written(&self, handle: Handle) -> bool {
         let changed = &self.state.borrow().overlay.changed;
         handle.is_provisional() || changed.contains_key(&(handle.class, handle.id))
@@ -87,14 +88,26 @@ impl<'c> Transaction<'c> {
         places: &mut ByPlace<'t>,
         after: &mut RecordKey,
     ) -> Option<(Handle, Record<'t>)> {
+        let (handle, image) = self.step_unnoted(class, places, after)?;
+        self.note_record(handle);
+        Some((handle, self.to_record(class, Image::Snapshot(image))))
+    }
+
+    /// The same for a caller that notes the read itself.
+    #[inline(always)]
+    pub(super) fn step_unnoted<'t>(
+        &'t self,
+        class: &ClassDef,
+        places: &mut ByPlace<'t>,
+        after: &mut RecordKey,
+    ) -> Option<(Handle, &'t [u8])> {
         let (id, stored) = places.after(after.committed()?)?;
         let handle = Handle { class: class.id, id, creation: stored.creation };
         if !self.is_untouched() && self.has_written(handle) {
             return None;
         }
-        self.note_record(handle);
         *after = RecordKey::Committed(id);
-        Some((handle, self.to_record(class, Image::Snapshot(stored.image))))
+        Some((handle, stored.image))
     }
 
     /// One step of a [scan](Self::scan) in either direction: from a record, which may be gone, or
@@ -291,10 +304,10 @@ impl<'c> Transaction<'c> {
 /// All records of one class: see [`Transaction::scan`].
 #[derive(Debug)]
 pub struct Scan<'t> {
-    transaction: &'t Transaction<'t>,
-    class: &'t ClassDef,
-    places: ByPlace<'t>,
-    after: RecordKey,
+    pub(super) transaction: &'t Transaction<'t>,
+    pub(super) class: &'t ClassDef,
+    pub(super) places: ByPlace<'t>,
+    pub(super) after: RecordKey,
 }
 
 impl<'t> Iterator for Scan<'t> {
@@ -318,7 +331,7 @@ impl<'t> Scan<'t> {
 
     /// Boxed, so that the callers of `next` keep a record of the snapshot in registers.
     #[inline(never)]
-    fn next_slowly(&mut self) -> Option<Box<(Handle, Record<'t>)>> {
+    pub(super) fn next_slowly(&mut self) -> Option<Box<(Handle, Record<'t>)>> {
         let from = Bound::Excluded(self.after);
         self.after = self.transaction.first_record(self.class, from)?;
         Some(Box::new(self.transaction.at_record(self.class, self.after)))

@@ -90,6 +90,7 @@ impl Transaction<'_> {
     }
 
     /// How many records a commit would insert, change or delete now.
+    #[inline]
     pub fn writes(&self) -> usize {
         let overlay = &self.state.borrow().overlay;
         overlay.inserted_count() + overlay.changed.len()

@@ -100,8 +100,14 @@ impl Transaction<'_> {
             Kind::Local => self.commit_local(&state, &draft).map(drop),
             Kind::Replicated if self.shared.commit_path.is_none() => {
                 let pins = (&mut self.snapshot, &mut self.open_writer);
-                commit_alone((self.shared, self.dictionary), pins, &state, &mut draft, options)
-                    .map(drop)
+                commit_alone(
+                    (self.shared, self.dictionary),
+                    pins,
+                    &state,
+                    &mut draft,
+                    (options, None),
+                )
+                .map(drop)
             }
             Kind::Replicated => {
                 let write_set = self.encode_unless_lost(&state, draft)?;

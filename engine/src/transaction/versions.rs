@@ -10,7 +10,7 @@ use quorate_store::Stored;
 
 use super::Transaction;
 use super::changes::Written;
-use super::overlay::{Kept, Own};
+use super::overlay::{Kept, Overlay, Own};
 use super::record::Image;
 use crate::write_set::{kept, plain_at};
 use crate::{Error, Handle};
@@ -61,18 +61,29 @@ impl Transaction<'_> {
             return overlay
                 .update_again(handle, |old, to| self.put_update(class, old, changes, to));
         }
-        let is_plain = |old: &Stored<'_>| {
-            old.creation == handle.creation && old.image.len() < kept::RECORD_MIN_BYTES
-        };
+        let is_same = |old: &Stored<'_>| old.creation == handle.creation;
         let table = self.table(class);
-        let Some(old) = table.place_to_change(handle.id).filter(is_plain) else { return false };
-        overlay.update_plainly(
-            class,
-            handle,
-            old.image.len(),
-            #[inline(always)]
-            |to| self.put_update(class, old.image, changes, to),
-        )
+        let Some(old) = table.place_to_change(handle.id).filter(is_same) else { return false };
+        self.update_unwritten(overlay, class, (handle, old.image), changes)
+    }
+
+    /// The same for a record without other writes, whose committed image is known.
+    #[inline(always)]
+    pub(super) fn update_unwritten<V: Borrow<Value>>(
+        &self,
+        overlay: &mut Overlay,
+        class: &ClassDef,
+        (handle, old): (Handle, &[u8]),
+        changes: &[(FieldId, V)],
+    ) -> bool {
+        old.len() < kept::RECORD_MIN_BYTES
+            && overlay.update_plainly(
+                class,
+                handle,
+                old.len(),
+                #[inline(always)]
+                |to| self.put_update(class, old, changes, to),
+            )
     }
 
     /// Appends the changed image, and says whether that update is plain.
@@ -205,7 +216,7 @@ impl Transaction<'_> {
 
 /// True if a record with this value would be encoded in vain as a plain update.
 #[inline]
-fn is_long(value: &Value) -> bool {
+pub(super) fn is_long(value: &Value) -> bool {
     let length = match value {
         Value::Text(text) => text.len(),
         Value::Bytes(bytes) => bytes.len(),

@@ -164,15 +164,24 @@ impl<'c> Transaction<'c> {
         handle: Handle,
         changes: &[(FieldId, V)],
     ) -> Result<bool, Error> {
-        let may_refer =
-            |(field, _): &(FieldId, V)| self.may_refer(&class.fields[field.0 as usize].ty);
-        if self.dictionary.layout(class.id).may_need_patches() && changes.iter().any(may_refer) {
+        if self.may_change_references(class, changes) {
             return Ok(false);
         }
         self.expect_time()?;
         self.expect_writable(class)?;
         self.expect_room(class, 0, 0)?;
         Ok(self.update_plainly(class, handle, changes))
+    }
+
+    #[inline(always)]
+    pub(super) fn may_change_references<V>(
+        &self,
+        class: &ClassDef,
+        changes: &[(FieldId, V)],
+    ) -> bool {
+        let may_refer =
+            |(field, _): &(FieldId, V)| self.may_refer(&class.fields[field.0 as usize].ty);
+        self.dictionary.layout(class.id).may_need_patches() && changes.iter().any(may_refer)
     }
 
     /// An update. Without `checks_keys` the caller must check the unique keys, or take it back.

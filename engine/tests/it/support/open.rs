@@ -371,6 +371,35 @@ impl Open {
         }
     }
 
+    /// A scan that updates some of its records where it stands, and may end early.
+    pub(super) fn edit_scanned(&mut self, random: &mut Random) {
+        let class = self.tx.dictionary().class_by_name("Item").unwrap();
+        let mut editor = self.tx.scan_to_edit("Item").unwrap();
+        let mut met = Vec::new();
+        for (handle, row) in self.view.values().take(1 + random.below(8) as usize) {
+            assert_eq!(editor.next().map(read), Some((*handle, row.read())));
+            let mut edited = None;
+            while random.one_in(2) {
+                let row: &mut Row = edited.get_or_insert_with(|| row.clone());
+                let number = random.below(4) as i64 - 2;
+                // The field `v` is in an index.
+                let (name, field) =
+                    if random.one_in(3) { ("v", &mut row.v) } else { ("c", &mut row.c) };
+                *field = number;
+                editor
+                    .edit(*handle, &[(class.field(name).unwrap().0, Value::Signed(number))])
+                    .unwrap();
+            }
+            met.push((*handle, edited));
+        }
+        drop(editor);
+        self.note(Read::Membership);
+        for (handle, edited) in met {
+            self.note_record(handle);
+            edited.into_iter().for_each(|row| self.replace(handle, row));
+        }
+    }
+
     pub(super) fn scan(&mut self) {
         let found: Vec<(Handle, Vec<Value>)> = self
             .tx

@@ -136,6 +136,7 @@ impl World {
             6 => open.get(random, &newest),
             7 => open.find(random),
             8 => open.walk(random),
+            _ if random.one_in(2) => open.edit_scanned(random),
             _ => open.scan(),
         }
     }
