@@ -93,6 +93,27 @@ impl Batch {
     /// Drops the rows.
     #[inline]
     pub fn clear(&mut self) {
+        if !self.is_clear() {
+            self.clear_filled();
+        }
+    }
+
+    #[inline]
+    fn is_clear(&self) -> bool {
+        self.width == 0 && self.rows == 0
+    }
+
+    /// Takes the rows of another batch. The two exchange their buffers, so none is allocated.
+    #[inline]
+    pub(crate) fn take_from(&mut self, other: &mut Batch) {
+        self.clear();
+        if !other.is_clear() {
+            std::mem::swap(self, other);
+        }
+    }
+
+    #[inline]
+    fn clear_filled(&mut self) {
         let kept_bytes = self.bytes.capacity() + self.cells.capacity() * size_of::<Kept>();
         if kept_bytes > KEPT_BYTES || !self.series.is_empty() {
             self.release();
@@ -100,6 +121,7 @@ impl Batch {
         self.cells.clear();
         self.bytes.clear();
         self.rows = 0;
+        self.width = 0;
     }
 
     #[cold]

@@ -95,7 +95,7 @@ impl Context {
     }
 
     /// The transaction, for a statement that reads or writes a class.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn use_open(&self) -> Result<Rc<Open>, Error> {
         self.is_used.set(true);
         self.with_idle(|transaction| transaction.resume()).transpose().map_err(engine)?;
@@ -118,9 +118,18 @@ impl Context {
     /// Runs `work` on the open transaction, unless a statement is using it.
     #[inline]
     pub(crate) fn with_idle<R>(&self, work: impl FnOnce(&mut Transaction<'_>) -> R) -> Option<R> {
+        self.with_own(|transaction| transaction.as_mut().map(work))?
+    }
+
+    /// The same with the transaction's place, from which a commit takes it.
+    #[inline(always)]
+    pub(crate) fn with_own<R>(
+        &self,
+        work: impl FnOnce(&mut Option<Transaction<'_>>) -> R,
+    ) -> Option<R> {
         let mut open = self.open.try_borrow_mut().ok()?;
         let Open::Own(open) = Rc::get_mut(open.as_mut()?)? else { return None };
-        open.with_transaction(|transaction| transaction.as_mut().map(work))
+        Some(open.with_transaction(work))
     }
 
     /// The autoid of a new record of the open transaction, which takes one now if it must. None if

@@ -52,6 +52,8 @@ pub(crate) struct Direct {
     action: Action,
     /// The columns of `RETURNING`, or those that a query by key gives. A search has its own.
     pub(crate) columns: Vec<usize>,
+    /// It is an update by key whose assignments may all be additions without a conflict.
+    only_adds: bool,
 }
 
 enum Source {
@@ -98,7 +100,7 @@ impl Term {
 
 impl Key {
     /// The row of the key. The outer none declines.
-    #[inline]
+    #[inline(always)]
     fn find<'t>(
         &self,
         table: &Table,
@@ -106,23 +108,35 @@ impl Key {
         values: &[SqlValue<'_>],
     ) -> Option<Option<Found<'t>>> {
         let index = &table.indexes[self.index];
-        let part = |at: usize| {
-            key_part(table, &table.columns[index.parts[at].0], self.terms[at].of(values))
+        let found = match &self.terms[..] {
+            [only] => match (only.of(values), &table.columns[index.parts[0].0].ty) {
+                (SqlValue::Integer(number), Type::Signed(8)) => {
+                    transaction.look_up_by(index.lookup().ok()?, (*number,)).ok()?
+                }
+                _ => self.look_up(table, transaction, values)?,
+            },
+            _ => self.look_up(table, transaction, values)?,
         };
-        let found = match self.terms.len() {
-            1 => transaction.look_up(index.lookup().ok()?, &[part(0)?]),
-            parts => {
-                let key: SmallVec<[Value; PARTS_MAX]> =
-                    (0..parts).map(part).collect::<Option<_>>()?;
-                transaction.look_up(index.lookup().ok()?, &key)
-            }
-        };
-        let found = found.ok()?;
         let may_lack_autoid = table.class().autoid.is_some_and(|autoid| match &found {
             Some((handle, record)) => handle.is_provisional() && record.view().is_null(autoid),
             None => Target { table, transaction, rowids }.may_await_autoids(),
         });
         (!may_lack_autoid).then_some(found)
+    }
+
+    #[inline(never)]
+    fn look_up<'t>(
+        &self,
+        table: &Table,
+        transaction: &'t Transaction<'t>,
+        values: &[SqlValue<'_>],
+    ) -> Option<Option<Found<'t>>> {
+        let index = &table.indexes[self.index];
+        let mut key = SmallVec::<[Value; PARTS_MAX]>::new();
+        for (term, (column, _)) in self.terms.iter().zip(&index.parts) {
+            key.push(key_part(table, &table.columns[*column], term.of(values))?);
+        }
+        transaction.look_up(index.lookup().ok()?, &key).ok()
     }
 
     /// As [`Key::find`], also for a key that a query gives.
@@ -134,9 +148,19 @@ impl Key {
         values: &[SqlValue<'_>],
     ) -> Option<Option<Found<'t>>> {
         let Target { table, transaction, rowids } = target;
-        let Some(query) = &self.query else {
-            return self.find(table, (transaction, rowids), values);
-        };
+        match &self.query {
+            None => self.find(table, (transaction, rowids), values),
+            Some(query) => self.find_by(query, (context, target), values),
+        }
+    }
+
+    #[inline(never)]
+    fn find_by<'t>(
+        &self,
+        query: &Rc<Query>,
+        (context, Target { table, transaction, rowids }): (&Context, Target<'t>),
+        values: &[SqlValue<'_>],
+    ) -> Option<Option<Found<'t>>> {
         let mut run = Run::new(query, (context, transaction), values)?;
         match run.step(context).ok()?.then(|| run.value(0)) {
             None | Some(SqlValue::Null) => Some(None),
@@ -159,12 +183,51 @@ fn key_part(table: &Table, column: &TableColumn, value: &SqlValue<'_>) -> Option
 }
 
 impl Direct {
-    /// True if it writes the only row that it reads, so that all isolations are alike for it.
+    fn new(table: Rc<Table>, source: Source, action: Action, columns: Vec<usize>) -> Direct {
+        let is_by_key = matches!(source, Source::Key(Key { query: None, .. }));
+        let only_adds = is_by_key
+            && columns.is_empty()
+            && matches!(&action, Action::Update(sets) if sets.iter().all(|it| it.may_add(&table)));
+        Direct { table, source, action, columns, only_adds }
+    }
+
+    /// True if it writes each row and key that it reads, so that all isolations are alike for it.
+    /// `conflicts` are the unique indexes of its `ON CONFLICT`.
     #[inline]
-    pub(crate) fn is_update(&self) -> bool {
-        matches!(self.source, Source::Key(Key { query: None, .. }))
-            && matches!(self.action, Action::Update(_))
-            && self.columns.is_empty()
+    pub(crate) fn writes_what_it_reads(
+        &self,
+        values: &[SqlValue<'_>],
+        conflicts: &[Vec<usize>],
+    ) -> bool {
+        let table = &*self.table;
+        match (&self.source, &self.action) {
+            (Source::Key(Key { query: None, .. }), Action::Update(_)) => self.columns.is_empty(),
+            (Source::Values(rows), _) => {
+                let has_one_key = match conflicts {
+                    [] => true,
+                    [indexes] => {
+                        matches!(indexes[..], [only] if table.indexes[only].keys.are_values)
+                    }
+                    _ => false,
+                };
+                // A generated key depends on the greatest one.
+                let is_generated = |(_, column): (_, usize)| {
+                    let term = rows[0].get(column).and_then(Option::as_ref);
+                    term.is_none_or(|term| matches!(term.of(values), SqlValue::Null))
+                };
+                rows.len() == 1
+                    && has_one_key
+                    && !table.numbered().is_some_and(is_generated)
+                    // An autoid or a reference depends on other rows.
+                    && !table.dictionary.layout(table.class).may_need_patches()
+            }
+            _ => false,
+        }
+    }
+
+    #[inline]
+    pub(crate) fn is_query_by_key(&self) -> bool {
+        matches!((&self.source, &self.action), (Source::Key(_), Action::Give))
     }
 
     /// The search of a query that is no lookup by key.
@@ -174,17 +237,16 @@ impl Direct {
     }
 
     /// Copies the row of a query by key. None declines.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn read(
         &self,
-        context: &Context,
+        (context, transaction): (&Context, &Transaction<'_>),
         values: &[SqlValue<'_>],
         rows: &mut Batch,
     ) -> Option<Result<(), Error>> {
         let Source::Key(key) = &self.source else { return None };
-        let open = context.use_open().ok()?;
         let table = &*self.table;
-        let found = key.find(table, (open.transaction(), &context.rowids), values)?;
+        let found = key.find(table, (transaction, &context.rowids), values)?;
         let Some((_, record)) = found else { return Some(Ok(())) };
         if record.view().image().len() as u64 > ROW_BYTES_MAX {
             return None;
@@ -196,13 +258,19 @@ impl Direct {
 }
 
 /// The value of a visible column.
-#[inline]
+#[inline(always)]
 pub(crate) fn shown<'r>(table: &Table, record: &'r Record<'_>, at: usize) -> SqlValue<'r> {
     let column = &table.columns[at];
     match column.spot.as_ref().and_then(|spot| spot.number(record)) {
         Some(number) if !column.is_numeric => number,
-        _ => table.shown(at, read(record.view(), column.path[0], &column.ty)),
+        _ => shown_slowly(table, record, at),
     }
+}
+
+#[inline(never)]
+fn shown_slowly<'r>(table: &Table, record: &'r Record<'_>, at: usize) -> SqlValue<'r> {
+    let column = &table.columns[at];
+    table.shown(at, read(record.view(), column.path[0], &column.ty))
 }
 
 /// Appends the value of a visible column to a row.

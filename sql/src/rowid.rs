@@ -59,6 +59,7 @@ impl Rowids {
     }
 
     /// The transaction has ended: with this commit, or without one.
+    #[inline]
     pub(crate) fn settle(&self, committed: Option<&Committed>) {
         let lasting = |handle| {
             let place = || committed?.resolve(handle).map(|lasting| lasting.id);
@@ -67,7 +68,6 @@ impl Rowids {
         if let LastRow::Awaited(handle) = self.last.get() {
             self.last.set(lasting(handle).map_or(LastRow::None, LastRow::Known));
         }
-        self.with_new_rows.borrow_mut().clear();
         if self.awaited.borrow().is_empty() {
             return;
         }

@@ -246,26 +246,34 @@ impl Session {
     }
 
     /// The way of every statement. It leaves its rows in `self.rows`, or a query that streams them.
-    /// `is_confirmed` says that the caller has waited for the session's freshness.
-    fn run(&mut self, sql: &str, params: Params<'_>, is_confirmed: bool) -> Result<Done, Error> {
+    /// `is_selected` says that the caller has made it the current one, and has waited for the
+    /// session's freshness.
+    fn run(&mut self, sql: &str, params: Params<'_>, is_selected: bool) -> Result<Done, Error> {
         self.finish();
         self.context.interrupt.clear();
         self.context.rowids.is_last_new.set(false);
         // A caller may have caught a panic of the statement before, whose writes must not commit.
         self.leave();
         let mut attempts = Attempts::default();
-        attempts.is_confirmed = is_confirmed;
+        attempts.is_confirmed = is_selected;
+        let mut is_prepared = is_selected && self.stays_prepared(params);
         loop {
             self.rows.clear();
-            let values = self.bind(sql, params)?;
+            if !std::mem::take(&mut is_prepared) {
+                self.prepare_for(sql, params)?;
+            }
+            let values = self.bind(params)?;
             if !self.await_freshness(&mut attempts)? {
                 continue;
+            }
+            if let Some(read) = self.read_by_key(&values) {
+                return read.map(|()| None);
             }
             let access = self.access_of_current()?;
             let writes = access == Some(Access::ReadWrite);
             let begins = self.context.open.borrow().is_none();
             if let Some(access) = access.filter(|_| begins) {
-                let isolation = self.isolation_for(writes, &attempts);
+                let isolation = self.isolation_for(writes, &values, &attempts);
                 if !self.enter(access, isolation, &mut attempts)? {
                     continue;
                 }
@@ -304,18 +312,24 @@ impl Session {
         })
     }
 
-    /// Makes the statement the current one, and gives the values of its parameters in order.
+    /// The values of the current statement's parameters, in order.
     #[inline]
     pub(crate) fn bind<'p>(
         &mut self,
-        sql: &str,
         params: Params<'p>,
     ) -> Result<Cow<'p, [SqlValue<'p>]>, Error> {
-        let numbers = if let Params::WithNumbers(_, numbers) = params { numbers } else { &[] };
-        match numbers.is_empty() {
-            true => self.prepare(sql)?,
-            false => self.prepare_for_decimals(sql, numbers)?,
+        match params {
+            Params::Positional(values) if self.cache.current().takes_as_they_are(values) => {
+                self.note_statement();
+                Ok(values.into())
+            }
+            _ => self.bind_converted(params),
         }
+    }
+
+    #[inline(never)]
+    fn bind_converted<'p>(&mut self, params: Params<'p>) -> Result<Cow<'p, [SqlValue<'p>]>, Error> {
+        let numbers = if let Params::WithNumbers(_, numbers) = params { numbers } else { &[] };
         let prepared = self.cache.current();
         let mut values = params.in_order(&prepared.description.parameters)?;
         for slot in &prepared.slots {
@@ -360,7 +374,11 @@ impl Session {
                     self.is_streaming = true;
                     return Ok(None);
                 }
-            } else if let Some(read) = direct.read(&self.context, values, &mut self.rows) {
+            } else if let Ok(open) = self.context.use_open()
+                && let Some(read) =
+                    direct.read((&self.context, open.transaction()), values, &mut self.rows)
+            {
+                drop(open);
                 self.leave();
                 return read.map(|()| None);
             }
@@ -404,6 +422,25 @@ impl Session {
     fn prepare(&mut self, sql: &str) -> Result<(), Error> {
         self.refresh()?;
         if self.cache.select(sql) { Ok(()) } else { self.compile_into_cache(sql, sql, &[]) }
+    }
+
+    /// The same in the form for these parameters.
+    #[inline(never)]
+    pub(crate) fn prepare_for(&mut self, sql: &str, params: Params<'_>) -> Result<(), Error> {
+        match params {
+            Params::WithNumbers(_, numbers @ [_, ..]) => self.prepare_for_decimals(sql, numbers),
+            _ => self.prepare(sql),
+        }
+    }
+
+    /// True if the statement that a driver has selected needs no second look at the schema: it does
+    /// not depend on that, or its transaction will notice a change.
+    #[inline]
+    fn stays_prepared(&mut self, params: Params<'_>) -> bool {
+        !matches!(params, Params::WithNumbers(..))
+            && self.cache.current_if_any().is_some_and(|prepared| {
+                prepared.kept.direct.is_some() || matches!(prepared.action, Action::Control(_))
+            })
     }
 
     /// The same for the form of the statement that has slots for these decimals.

@@ -142,6 +142,8 @@ pub(crate) struct Table {
     pub(crate) written_name: String,
     pub(crate) indexes: Vec<TableIndex>,
     pub(crate) primary: Option<usize>,
+    /// The primary key is an `INTEGER PRIMARY KEY`.
+    is_numbered: bool,
     /// The integer column that `rowid` stands for.
     pub(crate) row_key: Option<usize>,
     /// The plans that statements name by their position here. Each is there once.
@@ -356,6 +358,12 @@ impl Table {
             _ => None,
         });
         let row_key = columns.iter().position(|column| column.ty == Type::Autoid).or(integer_key);
+        let is_numbered = primary.zip(row_key).is_some_and(|(at, column)| {
+            is_named(&at)
+                && indexes[at].is_tree
+                && matches!(indexes[at].parts[..], [(only, _)] if only == column)
+                && matches!(columns[column].ty, Type::Signed(_) | Type::Unsigned(_))
+        });
         Table {
             dictionary: Rc::clone(dictionary),
             class: class.id,
@@ -366,6 +374,7 @@ impl Table {
             written_name: names.take("_written"),
             indexes,
             primary,
+            is_numbered,
             row_key,
             plans: RefCell::default(),
             statistics: Statistics::default(),
@@ -415,14 +424,10 @@ impl Table {
     }
 
     /// The index and column of an `INTEGER PRIMARY KEY`, which numbers itself.
+    #[inline]
     pub(crate) fn numbered(&self) -> Option<(&TableIndex, usize)> {
         let (at, column) = (self.primary?, self.row_key?);
-        let index = &self.indexes[at];
-        let is_numbered = self.class().indexes[at].name == PRIMARY_KEY
-            && index.is_tree
-            && matches!(index.parts[..], [(only, _)] if only == column)
-            && matches!(self.columns[column].ty, Type::Signed(_) | Type::Unsigned(_));
-        is_numbered.then_some((index, column))
+        self.is_numbered.then(|| (&self.indexes[at], column))
     }
 
     /// A unique index on only the column that `rowid` stands for.
@@ -446,6 +451,15 @@ impl Table {
     /// A struct, vector or array can declare no default, so it needs none.
     pub(crate) fn has_default(&self, at: usize) -> bool {
         self.field(at).default.is_some() || self.columns[at].is_json()
+    }
+
+    /// [`Table::shown`] for a column among the values of all fields.
+    pub(crate) fn shown_among<'v>(&'v self, at: usize, fields: &'v [Value]) -> SqlValue<'v> {
+        let column = &self.columns[at];
+        match &fields[column.field()] {
+            Value::Signed(number) if column.ty == Type::Signed(8) => SqlValue::Integer(*number),
+            value => self.shown(at, crate::to_sql(&self.dictionary, &column.ty, value)),
+        }
     }
 
     /// The value of a column as SQLite gets it.
@@ -658,6 +672,12 @@ impl TableColumn {
     /// The column's value, given the value of its field of the class.
     pub(crate) fn inside<'v>(&self, field: &'v Value) -> Cow<'v, Value> {
         self.along(&self.path[1..], field)
+    }
+
+    /// True if it stores every text as it is.
+    #[inline]
+    pub(crate) fn takes_any_text(&self) -> bool {
+        matches!(self.ty, Type::String) && self.text_type.is_none()
     }
 
     fn along<'v>(&self, path: &[FieldId], value: &'v Value) -> Cow<'v, Value> {

@@ -19,6 +19,7 @@ use crate::rowid::{LastRow, unless_refused};
 use crate::syntax::OnViolation;
 use crate::tables::Table;
 use crate::uncommitted::Uncommitted;
+use crate::walk::Found;
 use crate::{Error, ErrorKind, SqlValue};
 pub(crate) use target::Target;
 
@@ -28,7 +29,10 @@ pub(crate) type Written = (Handle, Vec<Value>);
 /// The new values of some fields.
 type Changes = SmallVec<[(FieldId, Value); 4]>;
 
-/// A row that is not inserted yet.
+/// A [`NewRow`] keeps the memory of values up to this length.
+const KEPT_BYTES: u64 = 1 << 10;
+
+/// A row that is not inserted yet. One serves all rows of a statement, and its later runs.
 #[derive(Default)]
 pub(crate) struct NewRow {
     /// One for each field of the class.
@@ -36,6 +40,18 @@ pub(crate) struct NewRow {
     /// The length of the texts and blobs that it was given, and of those that are stored as such.
     pub(crate) given_bytes: u64,
     stored_bytes: u64,
+    /// The greatest `given_bytes` so far.
+    most_bytes: u64,
+}
+
+impl NewRow {
+    /// Frees the values of a long row. Those of a short one lend their memory to the next.
+    #[inline]
+    pub(crate) fn trim(&mut self) {
+        if self.most_bytes > KEPT_BYTES {
+            *self = NewRow::default();
+        }
+    }
 }
 
 /// The state of the statement that writes.
@@ -55,8 +71,10 @@ pub(crate) struct Writing<'a> {
     /// if the statement has its own rule for such a row, or only one row.
     pub(crate) blocked: Option<Vec<(Handle, Changes)>>,
     /// The text that release 0.2 stored for a decimal parameter, by the digits that are stored now.
-    pub(crate) spellings: BTreeMap<String, String>,
+    pub(crate) spellings: Option<BTreeMap<String, String>>,
     pub(crate) warning: Option<String>,
+    /// The greatest `INTEGER PRIMARY KEY`, if the last action has inserted a row with a generated one.
+    greatest_key: Option<i128>,
 }
 
 /// Copies of the written rows.
@@ -110,8 +128,9 @@ impl<'a> Writing<'a> {
             changed_rows: 0,
             returning: None,
             blocked: None,
-            spellings: BTreeMap::new(),
+            spellings: None,
             warning: None,
+            greatest_key: None,
         }
     }
 
@@ -143,32 +162,47 @@ impl<'a> Writing<'a> {
         given: impl Fn(usize) -> Option<SqlValue<'v>>,
     ) -> Result<bool, Error> {
         let table = self.target.table;
-        row.values.resize_with(table.class().fields.len(), || Value::Null);
+        let fields = table.class().fields.len();
+        if row.values.len() != fields {
+            row.values.resize_with(fields, || Value::Null);
+        }
+        row.given_bytes = 0;
+        row.stored_bytes = 0;
+        let values = &mut row.values[..];
         for (at, column) in table.columns[..table.visible].iter().enumerate() {
-            let mut value = match given(at) {
+            let place = &mut values[column.field()];
+            match given(at) {
                 Some(value) => {
                     row.given_bytes += length(&value);
+                    row.most_bytes = row.most_bytes.max(row.given_bytes);
                     // The text of a date or of JSON is longer than the value that is stored.
                     if column.is_text() || matches!(value, SqlValue::Blob(_)) {
                         row.stored_bytes += length(&value);
                     }
-                    value_of(table, at, &value)?
+                    match (&value, &mut *place) {
+                        (SqlValue::Text(text), Value::Text(old)) if column.takes_any_text() => {
+                            (**text).clone_into(old);
+                        }
+                        _ => *place = value_of(table, at, &value)?,
+                    }
                 }
-                None if table.has_default(at) => table.dictionary.initial_value(table.field(at)),
-                None => Value::Null,
-            };
-            if value.is_null() && !table.is_filled_later(at) {
-                let Some(instead) = self.for_null(at)? else { return Ok(false) };
-                value = instead;
+                None if table.has_default(at) => {
+                    *place = table.dictionary.initial_value(table.field(at));
+                }
+                None => *place = Value::Null,
             }
-            row.values[column.field()] = value;
+            if place.is_null() && !table.is_filled_later(at) {
+                let Some(instead) = self.for_null(at)? else { return Ok(false) };
+                *place = instead;
+            }
         }
         Ok(true)
     }
 
     pub(crate) fn insert(&mut self, row: &mut NewRow) -> Result<(), Error> {
-        self.number(&mut row.values)?;
+        let generated = self.number(&mut row.values)?;
         if self.insert_numbered(row)? && self.on_violation != OnViolation::Replace {
+            self.greatest_key = generated;
             self.uncommitted.count_inserted(row.stored_bytes)?;
         }
         Ok(())
@@ -181,13 +215,13 @@ impl<'a> Writing<'a> {
         &mut self,
         row: &mut NewRow,
         clauses: &[Vec<usize>],
-        update: impl FnOnce(&mut Self, usize, Handle, &[Value]) -> Result<(), Error>,
+        update: impl FnOnce(&mut Self, usize, &Found<'a>, &[Value]) -> Result<(), Error>,
     ) -> Result<(), Error> {
         self.number(&mut row.values)?;
         let target = self.target;
         for (clause, indexes) in clauses.iter().enumerate() {
             for index in indexes.iter().map(|at| &target.table.indexes[*at]) {
-                if let [holder, ..] = target.holders(index, &row.values)?[..] {
+                if let Some(holder) = &target.first_holder(index, &row.values)? {
                     // The word behind INSERT OR does not hold for the update.
                     let of_insert = std::mem::take(&mut self.on_violation);
                     update(self, clause, holder, &row.values)?;
@@ -199,8 +233,9 @@ impl<'a> Writing<'a> {
         self.insert_numbered(row).map(drop)
     }
 
+    /// As [`Target::number`].
     #[inline]
-    fn number(&self, values: &mut [Value]) -> Result<(), Error> {
+    fn number(&mut self, values: &mut [Value]) -> Result<Option<i128>, Error> {
         let Target { table, rowids, .. } = self.target;
         // Autoids are reserved by a commit of its own. A row in a transaction of the program takes
         // its autoid at once.
@@ -209,7 +244,7 @@ impl<'a> Writing<'a> {
         {
             self.interrupt.begin_long_work()?;
         }
-        self.target.number(values)
+        self.target.number(values, self.greatest_key.take())
     }
 
     /// False if the row was left out.
@@ -245,42 +280,93 @@ impl<'a> Writing<'a> {
     pub(crate) fn update<'v>(
         &mut self,
         handle: Handle,
-        assignments: impl Iterator<Item = (usize, SqlValue<'v>)>,
+        assignments: impl ExactSizeIterator<Item = (usize, SqlValue<'v>)>,
     ) -> Result<(), Error> {
-        let Target { table, transaction, rowids } = self.target;
-        let looks_at_keys = self.on_violation == OnViolation::Replace || !self.spellings.is_empty();
+        let transaction = self.target.transaction;
+        self.update_by(handle, assignments, |changes| transaction.edit(handle, changes))
+    }
+
+    /// The same, and `edit` passes the new values to the engine.
+    #[inline(always)]
+    pub(crate) fn update_by<'v>(
+        &mut self,
+        handle: Handle,
+        mut assignments: impl ExactSizeIterator<Item = (usize, SqlValue<'v>)>,
+        edit: impl FnOnce(&[(FieldId, Value)]) -> Result<(), quorate::Error>,
+    ) -> Result<(), Error> {
+        let Target { transaction, rowids, .. } = self.target;
+        let looks_at_keys = self.on_violation == OnViolation::Replace || self.spellings.is_some();
         // An earlier row may have replaced the record since it was read.
         if looks_at_keys && transaction.record(handle)?.is_none() {
             return Ok(());
         }
         rowids.touch(handle);
-        let mut changes = Changes::new();
         let mut given_bytes = 0;
-        for (at, given) in assignments {
-            let mut value = value_of(table, at, &given)?;
-            if value.is_null() {
-                let Some(instead) = self.for_null(at)? else { return Ok(()) };
-                value = instead;
+        let (only, mut several);
+        // Most statements set one column, and a list would cost them a tenth of each row.
+        let changes: &[_] = if assignments.len() == 1 {
+            let first = assignments.next().expect("it has one");
+            let Some(change) = self.change(first, &mut given_bytes)? else { return Ok(()) };
+            only = change;
+            std::slice::from_ref(&only)
+        } else {
+            several = Changes::new();
+            for assignment in assignments {
+                let Some(change) = self.change(assignment, &mut given_bytes)? else {
+                    return Ok(());
+                };
+                several.push(change);
             }
-            given_bytes += length(&given);
-            changes.push((table.columns[at].path[0], value));
-        }
+            &several
+        };
         let bytes = self.charge(given_bytes)?;
         if looks_at_keys {
-            self.look_at_new_keys(handle, &changes)?;
+            self.look_at_new_keys(handle, changes)?;
         }
-        match (transaction.edit(handle, &changes), &mut self.blocked) {
-            (Ok(()), _) => self.count(handle),
-            (Err(quorate::Error::UniqueViolation { .. }), Some(blocked)) => {
-                blocked.push((handle, changes));
+        match edit(changes) {
+            Ok(()) => self.count(handle),
+            Err(error) => self.refused(error, (handle, changes), bytes),
+        }
+    }
+
+    /// The field and the value that an assignment stores. None if the row is to be left out.
+    #[inline(always)]
+    fn change(
+        &self,
+        (at, given): (usize, SqlValue<'_>),
+        given_bytes: &mut u64,
+    ) -> Result<Option<(FieldId, Value)>, Error> {
+        let table = self.target.table;
+        let field = table.columns[at].path[0];
+        *given_bytes += length(&given);
+        Ok(match value_of(table, at, &given)? {
+            Value::Null => self.for_null(at)?.map(|instead| (field, instead)),
+            value => Some((field, value)),
+        })
+    }
+
+    #[cold]
+    fn refused(
+        &mut self,
+        error: quorate::Error,
+        (handle, changes): (Handle, &[(FieldId, Value)]),
+        charged_bytes: u64,
+    ) -> Result<(), Error> {
+        match (error, &mut self.blocked) {
+            (quorate::Error::UniqueViolation { .. }, Some(blocked)) => {
+                blocked.push((handle, changes.iter().cloned().collect()));
                 Ok(())
             }
-            (failed, _) => self.unless_ignored(failed, bytes).map(drop),
+            (error, _) => self.unless_ignored(Err::<(), _>(error), charged_bytes).map(drop),
         }
     }
 
     #[cold]
-    fn look_at_new_keys(&mut self, handle: Handle, changes: &Changes) -> Result<(), Error> {
+    fn look_at_new_keys(
+        &mut self,
+        handle: Handle,
+        changes: &[(FieldId, Value)],
+    ) -> Result<(), Error> {
         let Some(record) = self.target.transaction.record(handle)? else { return Ok(()) };
         let mut values = record.view().values();
         for (field, value) in changes {
@@ -315,11 +401,14 @@ impl<'a> Writing<'a> {
         values: &[Value],
         own: Option<Handle>,
     ) -> Result<(), Error> {
-        if self.spellings.is_empty() {
-            return Ok(());
-        }
+        if self.spellings.is_none() { Ok(()) } else { self.find_old_spelling(values, own) }
+    }
+
+    #[cold]
+    fn find_old_spelling(&mut self, values: &[Value], own: Option<Handle>) -> Result<(), Error> {
+        let Some(spellings) = &self.spellings else { return Ok(()) };
         let old = |value: &Value| match value {
-            Value::Text(text) => self.spellings.get(text).unwrap_or(text).as_str().into(),
+            Value::Text(text) => spellings.get(text).unwrap_or(text).as_str().into(),
             other => other.clone(),
         };
         let respelled: Vec<Value> = values.iter().map(old).collect();
@@ -477,19 +566,20 @@ impl Returning<'_> {
 }
 
 /// The value that a column stores. A real number for a column of text has become SQLite's text.
-#[inline]
+#[inline(always)]
 fn value_of(table: &Table, at: usize, value: &SqlValue<'_>) -> Result<Value, Error> {
     let column = &table.columns[at];
     match (&column.ty, value) {
         (Type::Signed(8), SqlValue::Integer(number)) => Ok(Value::Signed(*number)),
         (Type::Double, SqlValue::Real(number)) if !column.is_numeric => Ok(Value::Double(*number)),
-        (Type::String, SqlValue::Text(text)) if column.text_type.is_none() => {
+        (_, SqlValue::Text(text)) if column.takes_any_text() => {
             Ok(Value::Text((**text).to_owned()))
         }
         _ => converted(table, at, value),
     }
 }
 
+#[inline(never)]
 fn converted(table: &Table, at: usize, value: &SqlValue<'_>) -> Result<Value, Error> {
     let column = &table.columns[at];
     let wrong = |why: &str| misfit(&format!("{}.{}", table.name, column.name), why);

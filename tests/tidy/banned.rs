@@ -71,6 +71,7 @@ const ALLOWED: &[(&str, &str, &str)] = &[
 const UNSAFE: &[&str] = &[
     "benches/engine/src/contenders/lmdb.rs",
     "bindings/c/src/lib.rs", // for all its modules, which take pointers from C
+    "bindings/python/src/fast_methods.rs",
     "bindings/python/src/forks.rs",
     "bindings/python/src/frames.rs",
     "bindings/python/src/procedures.rs",

@@ -10,7 +10,7 @@ use std::task::Waker;
 use std::time::{Duration, Instant};
 
 use pyo3::prelude::*;
-use quorate::forks::locks::Mutex;
+use quorate::forks::locks::{Mutex, MutexGuard};
 use quorate_sql::ConnectionCell;
 
 use crate::callers::is_greenlet;
@@ -62,12 +62,19 @@ impl Connections {
         self.0.lock().idle.pop()
     }
 
-    #[inline]
+    #[inline(always)]
     pub(crate) fn put(&self, connection: ConnectionCell) {
         let mut state = self.0.lock();
-        let Some((number, waker)) = state.line.pop_first() else {
-            return state.idle.push(connection);
-        };
+        if state.line.is_empty() {
+            state.idle.push(connection)
+        } else {
+            Self::grant(state, connection)
+        }
+    }
+
+    #[cold]
+    fn grant(mut state: MutexGuard<'_, State>, connection: ConnectionCell) {
+        let (number, waker) = state.line.pop_first().expect("somebody waits");
         state.granted.insert(number, connection);
         state.granted_at = Some(Instant::now());
         drop(state);

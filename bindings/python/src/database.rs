@@ -754,6 +754,17 @@ impl Database {
     /// An idle connection, or a new one. While all are in use, some callers wait: see [`may_wait`].
     #[inline]
     pub(crate) fn take(&self, py: Python<'_>) -> PyResult<ConnectionCell> {
+        self.take_idle().map_or_else(|| self.take_other(py), Ok)
+    }
+
+    /// It neither waits nor runs Python.
+    #[inline(always)]
+    pub(crate) fn take_idle(&self) -> Option<ConnectionCell> {
+        self.process.is_this().then(|| self.connections.take())?
+    }
+
+    #[cold]
+    fn take_other(&self, py: Python<'_>) -> PyResult<ConnectionCell> {
         match self.try_take(py)? {
             Err(ConnectError::ConnectionLimit { .. }) if may_wait(py)? => self.await_connection(py),
             taken => taken.or_raise(py),
@@ -804,9 +815,14 @@ impl Database {
     #[inline]
     pub(crate) fn give_back(&self, connection: ConnectionCell) {
         if !self.process.is_this() || self.is_closed.load(Ordering::Acquire) {
-            return let_go(connection, self.process);
+            return self.give_up(connection);
         }
         self.connections.put(connection);
+    }
+
+    #[cold]
+    fn give_up(&self, connection: ConnectionCell) {
+        let_go(connection, self.process);
     }
 
     pub(crate) fn lookup(&self, py: Python<'_>, class: &str, index: &str) -> PyResult<Lookup> {

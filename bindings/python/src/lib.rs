@@ -25,6 +25,7 @@ mod errands;
 mod errors;
 mod events;
 mod exdb;
+mod fast_methods;
 mod forks;
 mod frames;
 mod freshness;

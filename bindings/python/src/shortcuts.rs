@@ -208,6 +208,29 @@ pub(crate) fn blank<'py>(class: &Bound<'py, pyo3::types::PyType>) -> PyResult<Bo
     }
 }
 
+/// A Python class that derives from the native class `T`.
+pub(crate) struct Subclass<T>(Py<pyo3::types::PyType>, std::marker::PhantomData<fn(T)>);
+
+impl<T: pyo3::PyClass<BaseType = PyAny>> Subclass<T> {
+    pub(crate) fn new(class: Bound<'_, PyAny>) -> PyResult<Self> {
+        let class = class.cast_into::<pyo3::types::PyType>()?;
+        assert!(class.is_subclass_of::<T>()?, "{class} does not derive from its native base");
+        Ok(Subclass(class.unbind(), std::marker::PhantomData))
+    }
+
+    /// An instance with this native part. No constructor is called.
+    #[inline(always)]
+    pub(crate) fn make<'py>(&self, py: Python<'py>, base: T) -> PyResult<Bound<'py, PyAny>> {
+        let base = PyClassInitializer::from(base);
+        // SAFETY: the class derives from `T`, and the result is a new reference.
+        unsafe {
+            let made =
+                pyo3::impl_::pymethods::tp_new_impl::<_, T>(py, base, self.0.as_ptr().cast());
+            Bound::from_owned_ptr_or_err(py, made?)
+        }
+    }
+}
+
 /// A subclass of `tuple`.
 pub(crate) struct TupleClass(Py<pyo3::types::PyType>);
 

@@ -55,13 +55,15 @@ impl Process {
     /// `ForkedError` in a child of that process.
     #[inline]
     pub(crate) fn check(self, py: Python<'_>) -> PyResult<()> {
-        if self.is_this() {
-            return Ok(());
-        }
+        if self.is_this() { Ok(()) } else { Err(Process::forked(py)) }
+    }
+
+    #[cold]
+    fn forked(py: Python<'_>) -> PyErr {
         let message = "cannot use this object: it was opened before the fork and belongs to the \
                        parent process. Open it in the child (uWSGI: `lazy-apps`), or start child \
                        processes with the `spawn` method";
-        Err(error(py, "ForkedError", message))
+        error(py, "ForkedError", message)
     }
 }
 

@@ -57,7 +57,7 @@ impl<'t> Recogniser<'t> {
                     return select.plan(self.transaction, self.planning).map(Direct::giving);
                 };
                 let source = Source::Key(key);
-                Some(Direct { table: select.table, source, action: Action::Give, columns })
+                Some(Direct::new(select.table, source, Action::Give, columns))
             }
             Body::Write(write) => self.on(write.target)?.write(write),
             _ => None,
@@ -72,7 +72,7 @@ impl<'t> Recogniser<'t> {
 impl Direct {
     fn giving(query: Rc<super::Query>) -> Direct {
         let table = Rc::clone(&query.table);
-        Direct { table, source: Source::Search(query), action: Action::Give, columns: Vec::new() }
+        Direct::new(table, Source::Search(query), Action::Give, Vec::new())
     }
 }
 
@@ -141,7 +141,7 @@ impl OnTable<'_> {
                 Source::Search(select.plan(self.whole.transaction, self.whole.planning)?)
             }
         };
-        Some(Direct { table: Rc::clone(self.table), source, action, columns })
+        Some(Direct::new(Rc::clone(self.table), source, action, columns))
     }
 
     /// In a subquery a name may mean a column of the outer table.

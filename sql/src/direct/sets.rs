@@ -4,9 +4,9 @@ use quorate::schema::Type;
 use quorate::{Record, Value};
 
 use super::{Term, shown};
+use crate::SqlValue;
 use crate::memory::length;
 use crate::tables::{Table, TableColumn};
-use crate::{SqlValue, to_sql};
 
 /// The engine's sums saturate in silence. Within these bounds that would take 2^30 additions
 /// between a snapshot and its commit.
@@ -62,59 +62,71 @@ impl Set {
     }
 
     /// The column with its new value.
-    #[inline]
+    #[inline(always)]
     pub(super) fn evaluate<'a>(&'a self, operands: Operands<'a>) -> (usize, SqlValue<'a>) {
-        let Operands { table, values, record, excluded } = operands;
-        let value = |operand: &'a Operand| match operand {
-            Operand::Term(term) => term.of(values).borrowed(),
-            Operand::Old => shown(table, record, self.column),
-            Operand::Excluded(at) => {
-                let column = &table.columns[*at];
-                table.shown(*at, to_sql(&table.dictionary, &column.ty, &excluded[column.field()]))
-            }
-        };
+        let first = self.value(&self.first, operands);
         match &self.second {
-            None => (self.column, value(&self.first)),
-            Some((sign, second)) => (self.column, sum(&value(&self.first), *sign, &value(second))),
+            None => (self.column, first),
+            Some((sign, second)) => {
+                (self.column, sum(&first, *sign, &self.value(second, operands)))
+            }
         }
     }
 
+    #[inline(always)]
+    fn value<'a>(&self, operand: &'a Operand, operands: Operands<'a>) -> SqlValue<'a> {
+        let Operands { table, values, record, excluded } = operands;
+        match operand {
+            Operand::Term(term) => term.of(values).borrowed(),
+            Operand::Old => shown(table, record, self.column),
+            Operand::Excluded(at) => table.shown_among(*at, excluded),
+        }
+    }
+
+    /// False if [`Set::addend`] never has a number for it.
+    pub(super) fn may_add(&self, table: &Table) -> bool {
+        matches!((&self.first, &self.second), (Operand::Old, Some((_, Operand::Term(_)))))
+            && matches!(table.columns[self.column].ty, Type::Signed(8) | Type::Unsigned(8))
+            && !table.is_indexed(self.column)
+    }
+
     /// The number to add without a conflict, if concurrent additions cannot overflow the column.
+    /// [`Set::may_add`] must hold.
     #[inline]
     pub(super) fn addend(&self, operands: Operands<'_>) -> Option<(usize, i64)> {
         let Operands { table, values, record, .. } = operands;
-        let (Operand::Old, Some((sign, Operand::Term(term)))) = (&self.first, &self.second) else {
-            return None;
-        };
+        let Some((sign, Operand::Term(term))) = &self.second else { return None };
         let SqlValue::Integer(number) = term.of(values) else { return None };
         let addend = number.checked_mul((*sign).into())?;
-        let ty = &table.columns[self.column].ty;
-        let is_wide = *ty == Type::Signed(8) || *ty == Type::Unsigned(8) && addend > 0;
+        let is_wide = table.columns[self.column].ty == Type::Signed(8) || addend > 0;
         let is_far = |old| matches!(old, SqlValue::Integer(old) if old.unsigned_abs() <= SUM_MAX);
         // A program adds 0 only for the sake of the conflict.
         let is_safe = is_wide
             && (1..=ADDEND_MAX).contains(&addend.unsigned_abs())
-            && is_far(shown(table, record, self.column))
-            && !table.is_indexed(self.column);
+            && is_far(shown(table, record, self.column));
         is_safe.then_some((self.column, addend))
     }
 }
 
 /// As SQLite calculates it: with real numbers if the integers overflow, and NULL for NaN.
-#[inline]
+#[inline(always)]
 fn sum(first: &SqlValue<'_>, sign: i8, second: &SqlValue<'_>) -> SqlValue<'static> {
     if let (SqlValue::Integer(a), SqlValue::Integer(b)) = (first, second)
         && let Some(exact) = if sign > 0 { a.checked_add(*b) } else { a.checked_sub(*b) }
     {
         return exact.into();
     }
-    let real = |value: &SqlValue<'_>| match value {
+    let sum = real(first) + f64::from(sign) * real(second);
+    if sum.is_nan() { SqlValue::Null } else { sum.into() }
+}
+
+#[inline(always)]
+fn real(value: &SqlValue<'_>) -> f64 {
+    match value {
         SqlValue::Integer(number) => *number as f64,
         SqlValue::Real(number) => *number,
         // A `uint8` from 2^63 on.
         SqlValue::Text(digits) => digits.parse().unwrap_or(f64::NAN),
         _ => f64::NAN,
-    };
-    let sum = real(first) + f64::from(sign) * real(second);
-    if sum.is_nan() { SqlValue::Null } else { sum.into() }
+    }
 }

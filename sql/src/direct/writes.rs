@@ -9,10 +9,11 @@ use super::query::{Query, Run};
 use super::sets::{Operands, Set, plain_length};
 use super::{Action, Direct, ROW_BYTES_MAX, Source, Term};
 use crate::context::Context;
+use crate::filter::Check;
 use crate::memory::Meter;
 use crate::rowid::LastRow;
 use crate::syntax::OnViolation;
-use crate::walk::Found;
+use crate::walk::{Found, passes};
 use crate::write::{NewRow, Target, Writing};
 use crate::{Error, ErrorKind, SqlValue};
 
@@ -27,19 +28,19 @@ pub(crate) enum Wrote {
 }
 
 impl Direct {
-    /// Runs a write. `conflicts` are the unique indexes of its `ON CONFLICT`. None declines, and
-    /// nothing was written.
-    #[inline]
+    /// Runs a write. An INSERT fills `row`, and `conflicts` are the unique indexes of its
+    /// `ON CONFLICT`. None declines, and nothing was written.
+    #[inline(always)]
     pub(crate) fn write(
         &self,
         (context, writing): (&Context, &mut Writing<'_>),
         values: &[SqlValue<'_>],
-        conflicts: &[Vec<usize>],
+        (row, conflicts): (&mut NewRow, &[Vec<usize>]),
         may_add: bool,
     ) -> Option<Result<Wrote, Error>> {
         self.length(values)?;
         match &self.source {
-            Source::Values(rows) => Some(self.insert(writing, rows, values, conflicts)),
+            Source::Values(rows) => Some(self.insert(writing, rows, values, (row, conflicts))),
             Source::Key(key) => {
                 let Some((handle, record)) = key.choose(context, writing.target, values)? else {
                     return Some(Ok(Wrote::AfterReading));
@@ -47,7 +48,10 @@ impl Direct {
                 if !self.columns.is_empty() && record.view().image().len() as u64 > ROW_BYTES_MAX {
                     return None;
                 }
-                if may_add && let Some(addends) = self.addends(&record, values) {
+                if may_add
+                    && self.only_adds
+                    && let Some(addends) = self.addends(&record, values)
+                {
                     return Some(writing.add(handle, &addends).map(|()| Wrote::Added(handle)));
                 }
                 if matches!(self.action, Action::Delete)
@@ -79,13 +83,16 @@ impl Direct {
     }
 
     /// The length of the values that it writes. None if SQLite must look at them.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn length(&self, values: &[SqlValue<'_>]) -> Option<u64> {
         let mut length = 0;
         if let Source::Values(rows) = &self.source {
-            for (term, column) in rows.iter().flat_map(|row| row.iter().zip(&self.table.columns)) {
-                length +=
-                    term.as_ref().map_or(Some(0), |it| plain_length(column, it.of(values)))?;
+            for row in rows {
+                for (term, column) in row.iter().zip(&self.table.columns) {
+                    if let Some(term) = term {
+                        length += plain_length(column, term.of(values))?;
+                    }
+                }
             }
         }
         for set in self.sets() {
@@ -106,7 +113,6 @@ impl Direct {
         values: &[SqlValue<'_>],
     ) -> Option<SmallVec<[(usize, i64); 2]>> {
         let operands = Operands { table: &self.table, values, record, excluded: &[] };
-        self.is_update().then_some(())?;
         let mut addends = SmallVec::new();
         for set in self.sets() {
             addends.push(set.addend(operands)?);
@@ -144,7 +150,7 @@ impl Direct {
         writing: &mut Writing<'_>,
         rows: &[Vec<Option<Term>>],
         values: &[SqlValue<'_>],
-        conflicts: &[Vec<usize>],
+        (row, conflicts): (&mut NewRow, &[Vec<usize>]),
     ) -> Result<Wrote, Error> {
         let mut is_blind = rows.len() == 1
             && self.columns.is_empty()
@@ -155,7 +161,6 @@ impl Direct {
         }
         for (step, terms) in rows.iter().enumerate() {
             writing.interrupt.at_step(step)?;
-            let row = &mut NewRow::default();
             if !writing.make_row(row, given(terms, values))? {
                 continue;
             }
@@ -168,15 +173,13 @@ impl Direct {
                 if self.sets().is_empty() {
                     return Ok(());
                 }
-                let Some(record) = writing.target.transaction.record(holder)? else {
-                    return Ok(());
-                };
-                self.update(writing, (holder, &record), values, excluded)
+                self.update(writing, (holder.0, &holder.1), values, excluded)
             })?;
         }
         Ok(if is_blind && writing.changed_rows > 0 { Wrote::Inserted } else { Wrote::AfterReading })
     }
 
+    #[inline(never)]
     fn write_found(
         &self,
         (context, writing): (&Context, &mut Writing<'_>),
@@ -196,6 +199,11 @@ impl Direct {
         let gathers = !query.is_point()
             && (matches!(self.action, Action::Delete)
                 || self.sets().iter().any(|set| self.table.is_indexed(set.column)));
+        if let (Action::Update(sets), false) = (&self.action, gathers)
+            && let Some(checks) = run.checks_of_scan()
+        {
+            return Some(self.update_scanned((context, writing), (sets, checks), values));
+        }
         let mut act = |row: Found<'_>| self.act(writing, (row.0, &row.1), values);
         Some(match gathers {
             false => run.each(context, act),
@@ -207,6 +215,38 @@ impl Direct {
                 })
             }),
         })
+    }
+
+    /// Updates the rows of the whole table that pass the checks, each where the scan stands.
+    #[inline(never)]
+    fn update_scanned(
+        &self,
+        (context, writing): (&Context, &mut Writing<'_>),
+        (sets, checks): (&[Set], &[(usize, Check)]),
+        values: &[SqlValue<'_>],
+    ) -> Result<(), Error> {
+        let table = &*self.table;
+        let mut rows = writing.target.transaction.scan_to_edit(&table.class().name)?;
+        let mut steps = 0;
+        while let Some((handle, record)) = rows.next() {
+            context.interrupt.at_step(steps)?;
+            context.rows_read.update(|read| read + 1);
+            steps += 1;
+            if passes(checks, table, &record) {
+                let operands = Operands { table, values, record: &record, excluded: &[] };
+                let assignments = sets.iter().map(
+                    #[inline(always)]
+                    |set| set.evaluate(operands),
+                );
+                writing.update_by(
+                    handle,
+                    assignments,
+                    #[inline(always)]
+                    |changes| rows.edit(handle, changes),
+                )?;
+            }
+        }
+        Ok(())
     }
 }
 

@@ -51,7 +51,9 @@ impl Session {
     #[doc(hidden)]
     #[inline]
     pub fn confirm_statement(&self) -> Option<Confirmation> {
-        self.uses_data().then(|| self.confirm_transaction())?
+        // A standalone database can only lack an index that the session names.
+        let may_wait = self.may_lag || self.freshness.is_some();
+        (may_wait && self.uses_data()).then(|| self.confirm_transaction())?
     }
 
     /// What the session has to wait for before it takes a snapshot. `None` also if it has one.

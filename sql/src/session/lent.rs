@@ -27,6 +27,7 @@ impl Drop for Loan<'_> {
         }
         session.explicit = None;
         session.context.uncommitted.borrow_mut().lower_to(0);
+        session.context.rowids.with_new_rows.borrow_mut().clear();
         session.context.rowids.settle(None);
         session.context.rowids.notes_touched.set(false);
     }

@@ -21,7 +21,7 @@ use crate::session::run::attempts::Attempts;
 use crate::session::schema::undo::Made;
 use crate::sqlite::Statement;
 use crate::syntax::Control;
-use crate::{Error, ErrorKind, Session, status, turns};
+use crate::{Error, ErrorKind, Session, SqlValue, status, turns};
 
 /// The wait for a commit between two checks, and the last wait, which may still learn its outcome.
 const SLICE: Duration = Duration::from_millis(20);
@@ -122,6 +122,25 @@ impl Session {
         Ok(true)
     }
 
+    /// Runs the current statement if it is a query by key outside of `BEGIN`. Its row is copied at
+    /// once, so nothing else needs its transaction, which stays on the stack. None declines.
+    #[inline(always)]
+    pub(crate) fn read_by_key(&mut self, values: &[SqlValue<'_>]) -> Option<Result<(), Error>> {
+        let direct = self.cache.current().kept.direct.as_ref()?;
+        if !direct.is_query_by_key() || self.explicit.is_some() {
+            return None;
+        }
+        let connection = Open::own(self.idle.as_mut()?);
+        let read = |transaction: Transaction<'_>| {
+            self.tables.are_of(transaction.dictionary()).then_some(())?;
+            direct.read((&self.context, &transaction), values, &mut self.rows)
+        };
+        let begun = self.database.admit_snapshot().and_then(|()| {
+            connection.begin_confirmed_into(Access::ReadOnly, Isolation::Snapshot, read)
+        });
+        begun.unwrap_or_else(|error| Some(Err(engine(error))))
+    }
+
     #[inline]
     fn begin_engine(
         &mut self,
@@ -160,18 +179,26 @@ impl Session {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     pub(crate) fn take_open(&mut self) -> Option<Rc<Open>> {
         let open = self.context.open.take()?;
         self.context.uncommitted.borrow_mut().lower_to(0);
+        self.context.rowids.with_new_rows.borrow_mut().clear();
         if let Some(explicit) = &mut self.explicit {
             explicit.savepoints.iter_mut().for_each(|mark| mark.engine = None);
         }
         Some(open)
     }
 
-    #[inline]
+    #[inline(always)]
     pub(crate) fn rollback_engine(&mut self) {
+        if self.context.open.borrow().is_some() {
+            self.rollback_open();
+        }
+    }
+
+    #[inline(never)]
+    fn rollback_open(&mut self) {
         if let Some(open) = self.take_open() {
             self.close(open);
         }
@@ -184,33 +211,52 @@ impl Session {
         self.idle = Some(open);
     }
 
-    /// Comes before a commit, which no budget can end once it has begun.
+    /// Commits the engine's transaction, if one is open, and shows the result to `then`. A statement
+    /// that is tried gives up before a commit that could take long, and the transaction stays.
     #[inline]
-    pub(crate) fn prepare_commit(&self) -> Result<(), Error> {
-        let open = self.context.open.borrow();
-        let is_quick = open.as_ref().map(|open| open.transaction()).is_none_or(|transaction| {
-            transaction.writes() == 0
-                || self.has_quick_commits
-                    && transaction.is_commit_small()
-                    && !transaction.is_writer_busy()
-                    && !turns::is_queued(&self.database)
-        });
-        if is_quick { Ok(()) } else { self.context.interrupt.begin_long_work() }
+    pub(crate) fn commit_engine(
+        &mut self,
+        then: impl FnOnce(&mut Session, &Committed),
+    ) -> Result<(), Error> {
+        let writes = self.context.open.borrow().as_ref().map(|it| it.transaction().writes());
+        let Some(writes) = writes else { return Ok(()) };
+        let may_be_quick =
+            writes == 0 || self.has_quick_commits && !turns::is_queued(&self.database);
+        let at_once = may_be_quick
+            .then(|| self.context.with_own(|place| Transaction::commit_at_once(place)))
+            .flatten()
+            .flatten();
+        match at_once {
+            Some(Ok(ref committed)) => {
+                self.note_commit(Some(committed));
+                then(self, committed);
+                Ok(())
+            }
+            Some(Err(error)) => {
+                self.note_commit(None);
+                Err(engine(error))
+            }
+            None => self.commit_waiting().map(|committed| then(self, &committed)),
+        }
     }
 
-    pub(crate) fn commit_engine(&mut self) -> Result<Option<Committed>, Error> {
-        if self.context.open.borrow().as_ref().is_some_and(|it| it.transaction().writes() > 0) {
-            turns::give_way(&self.database, &self.context.interrupt)?;
-        }
-        let Some(mut open) = self.take_open() else { return Ok(None) };
+    #[inline(never)]
+    fn commit_waiting(&mut self) -> Result<Committed, Error> {
+        self.context.interrupt.begin_long_work()?;
+        turns::give_way(&self.database, &self.context.interrupt)?;
         let check = self.commit_check.as_mut();
-        let result = Open::own(&mut open)
-            .with_transaction(|it| commit(it.take().expect("it was open"), check));
-        self.idle = Some(open);
-        self.context.rowids.settle(result.as_ref().ok());
-        let committed = result?;
-        self.last_commit = Some(committed.index);
-        Ok(Some(committed))
+        let result = self.context.with_own(|it| commit(it.take().expect("it was open"), check));
+        let result = result.expect("statements are reset before their transaction ends");
+        self.note_commit(result.as_ref().ok());
+        result
+    }
+
+    /// The engine's transaction has ended in a commit, or in a failed one.
+    #[inline]
+    fn note_commit(&mut self, committed: Option<&Committed>) {
+        self.idle = self.take_open();
+        self.context.rowids.settle(committed);
+        self.last_commit = committed.map(|it| it.index).or(self.last_commit);
     }
 
     /// After an error: SQLite rolls its transaction back for some, such as an interrupted write.
@@ -231,8 +277,8 @@ impl Session {
             Control::Begin { isolation, is_read_only } => {
                 self.start(isolation, is_read_only, false)
             }
-            Control::Commit => self.prepare_end(true).and_then(|()| self.end(true)),
-            Control::Rollback => self.prepare_end(false).and_then(|()| self.end(false)),
+            Control::Commit => self.prepare_end().and_then(|()| self.end(true)),
+            Control::Rollback => self.prepare_end().and_then(|()| self.end(false)),
             // SQLite compiles a statement of its own for each of the others.
             _ if self.context.interrupt.begin_long_work().is_err() => Err(Error::interrupted()),
             Control::Savepoint(name) => self.savepoint(name),
@@ -241,21 +287,12 @@ impl Session {
         }
     }
 
-    /// Ends a tried `COMMIT` or `ROLLBACK` that would take long, while the transaction is whole.
-    fn prepare_end(&mut self, commits: bool) -> Result<(), Error> {
-        let interrupt = &self.context.interrupt;
+    /// A statement that is tried gives up before it ends a large transaction.
+    fn prepare_end(&self) -> Result<(), Error> {
         let writes = self.context.open.borrow().as_ref().map_or(0, |it| it.transaction().writes());
         let has_more = |it: &Explicit| it.has_written_temporary || !it.made.is_empty();
-        if writes >= BUDGET_ROWS || self.explicit.as_ref().is_some_and(has_more) {
-            interrupt.begin_long_work()?;
-        } else if commits && writes > 0 {
-            // If the snapshot has ended, the commit fails at once.
-            if matches!(self.context.with_idle(|it| it.resume()), Some(Ok(()))) {
-                self.prepare_commit()?;
-            }
-        }
-        interrupt.stop_trying();
-        Ok(())
+        let is_large = writes >= BUDGET_ROWS || self.explicit.as_ref().is_some_and(has_more);
+        if is_large { self.context.interrupt.begin_long_work() } else { Ok(()) }
     }
 
     /// An interrupted write ends its transaction, as it does in SQLite.
@@ -337,7 +374,8 @@ impl Session {
         Ok(())
     }
 
-    /// Ends the explicit transaction, also if its commit fails.
+    /// Ends the explicit transaction, also if its commit fails. Only a commit that is tried and
+    /// gives up leaves it open.
     pub(crate) fn end(&mut self, commits: bool) -> Result<(), Error> {
         let explicit = self.explicit.take().ok_or_else(|| misplaced("no transaction is open"))?;
         let result = match commits {
@@ -346,9 +384,15 @@ impl Session {
                 "FOREIGN KEY constraint failed in a temporary table, so the transaction was rolled \
                  back. Insert the missing parent rows before COMMIT",
             )),
-            true => self.protect_additions(&explicit).and_then(|()| self.commit_engine().map(drop)),
+            true => self.protect_additions(&explicit).and_then(|()| self.commit_engine(|_, _| ())),
             false => Ok(()),
         };
+        let has_given_up = |error: &Error| error.kind() == ErrorKind::Interrupted;
+        if self.context.interrupt.is_trying() && result.as_ref().is_err_and(has_given_up) {
+            self.explicit = Some(explicit);
+            return result;
+        }
+        self.context.interrupt.stop_trying();
         self.rollback_engine();
         self.context.rowids.settle(None);
         self.is_stale |= explicit.has_defined_temporary;

@@ -7,7 +7,8 @@ use smallvec::SmallVec;
 use crate::Error;
 use crate::convert::{integer, misfit};
 use crate::rowid::Rowids;
-use crate::tables::{Table, TableIndex};
+use crate::tables::{Table, TableColumn, TableIndex};
+use crate::walk::Found;
 
 /// A table in a transaction.
 #[derive(Clone, Copy)]
@@ -17,7 +18,7 @@ pub(crate) struct Target<'a> {
     pub(crate) rowids: &'a Rowids,
 }
 
-impl Target<'_> {
+impl<'a> Target<'a> {
     /// False if no row of the table can be waiting for its autoid.
     #[inline]
     pub(crate) fn may_await_autoids(&self) -> bool {
@@ -30,6 +31,7 @@ impl Target<'_> {
     }
 
     /// The rowid of a new record with these values, if they tell it.
+    #[inline]
     pub(crate) fn row_key(&self, values: &[Value]) -> Option<i64> {
         match values[self.table.columns[self.table.row_key?].field()] {
             _ if self.table.class().autoid.is_some() => Some(self.given_autoid(values)? as i64),
@@ -41,6 +43,7 @@ impl Target<'_> {
     }
 
     /// The autoid among these values. NULL and 0 ask for a new one.
+    #[inline]
     pub(crate) fn given_autoid(&self, values: &[Value]) -> Option<u64> {
         match values[self.table.class().autoid?.0 as usize] {
             Value::Unsigned(autoid @ 1..) => Some(autoid),
@@ -50,28 +53,71 @@ impl Target<'_> {
 
     /// Gives an `INTEGER PRIMARY KEY` without a value the number after the greatest one. A given
     /// autoid may be that of an earlier new row, so those rows get theirs.
-    pub(crate) fn number(&self, values: &mut [Value]) -> Result<(), Error> {
+    ///
+    /// `greatest` spares the search for that key. The result is the key that it has generated.
+    #[inline]
+    pub(crate) fn number(
+        &self,
+        values: &mut [Value],
+        greatest: Option<i128>,
+    ) -> Result<Option<i128>, Error> {
         if self.given_autoid(values).is_some() {
             self.transaction.give_autoids(&self.table.class().name)?;
         }
-        let Some((index, column)) = self.table.numbered() else { return Ok(()) };
+        let Some((index, column)) = self.table.numbered() else { return Ok(None) };
         let column = &self.table.columns[column];
         if !values[column.field()].is_null() {
-            return Ok(());
+            return Ok(None);
         }
+        let key = greatest.map_or_else(|| self.greatest_key(index, column), Ok)? + 1;
+        values[column.field()] = integer(&column.ty, key).ok_or_else(|| self.used_up(column))?;
+        Ok(Some(key))
+    }
+
+    #[inline(never)]
+    fn greatest_key(&self, index: &TableIndex, column: &TableColumn) -> Result<i128, Error> {
         let mut cursor = self.transaction.cursor_of(index.lookup()?)?;
         let greatest = if index.parts[0].1 { cursor.first() } else { cursor.last() };
-        let greatest = match greatest.map(|(_, record)| record.view().value(column.path[0])) {
+        Ok(match greatest.map(|(_, record)| record.view().value(column.path[0])) {
             Some(Value::Signed(key)) => i128::from(key),
             Some(Value::Unsigned(key)) => i128::from(key),
             _ => 0,
-        };
-        let place = || format!("{}.{}", self.table.name, column.name);
-        let used_up = || {
-            misfit(&place(), "has reached its maximum, so no key can be generated. Specify a value")
-        };
-        values[column.field()] = integer(&column.ty, greatest + 1).ok_or_else(used_up)?;
-        Ok(())
+        })
+    }
+
+    #[cold]
+    fn used_up(&self, column: &TableColumn) -> Error {
+        let place = format!("{}.{}", self.table.name, column.name);
+        misfit(&place, "has reached its maximum, so no key can be generated. Specify a value")
+    }
+
+    /// The first of [`Target::holders`].
+    #[inline]
+    pub(crate) fn first_holder(
+        &self,
+        index: &TableIndex,
+        values: &[Value],
+    ) -> Result<Option<Found<'a>>, Error> {
+        if let ([(column, _)], true) = (&index.parts[..], index.is_unique)
+            && let [field] = self.table.columns[*column].path[..]
+            && index.keys.elements.is_empty()
+        {
+            return self.holder(index, std::slice::from_ref(&values[field.0 as usize]));
+        }
+        let Some(&first) = self.holders(index, values)?.first() else { return Ok(None) };
+        Ok(self.transaction.record(first)?.map(|record| (first, record)))
+    }
+
+    #[inline]
+    fn holder(&self, index: &TableIndex, key: &[Value]) -> Result<Option<Found<'a>>, Error> {
+        if key.iter().any(Value::is_null) {
+            return Ok(None);
+        }
+        match self.transaction.look_up(index.lookup()?, key) {
+            // No row has such a key, as 33 bits of 32. The write will refuse it.
+            Err(quorate::Error::Value(ValueError::WrongSearch { .. })) => Ok(None),
+            found => Ok(found?),
+        }
     }
 
     /// The records that have a key of these values in a unique index: one for each element at most.
@@ -94,14 +140,8 @@ impl Target<'_> {
         let lists: Vec<_> = index.keys.elements.iter().map(take).collect();
         for element in 0..lists.first().map_or(1, |list| list.1.len()) {
             lists.iter().for_each(|(at, items)| key[*at] = items[element].clone());
-            if !key.contains(&Value::Null) {
-                let found = match self.transaction.look_up(index.lookup()?, &key[..]) {
-                    // No row has such a key, as 33 bits of 32. The write will refuse it.
-                    Err(quorate::Error::Value(ValueError::WrongSearch { .. })) => None,
-                    found => found?,
-                };
-                holders.extend(found.map(|it| it.0).filter(|it| !holders.contains(it)));
-            }
+            let found = self.holder(index, &key)?;
+            holders.extend(found.map(|it| it.0).filter(|it| !holders.contains(it)));
         }
         Ok(holders)
     }

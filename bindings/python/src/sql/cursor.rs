@@ -9,14 +9,15 @@ use pyo3::exceptions::PyAttributeError;
 use pyo3::gc::{PyTraverseError, PyVisit};
 use pyo3::intern;
 use pyo3::prelude::*;
-use pyo3::types::{PyDict, PyList, PyTuple};
-use quorate::forks::locks::{Mutex, MutexGuard};
+use pyo3::types::{PyDict, PyList, PyString, PyTuple};
+use quorate::forks::locks::Mutex;
 use quorate_sql::Batch;
 
 use super::session::{SqlSession, in_use, misuse};
 use super::shape::Shape;
 use super::values::{Given, LastId, Outcome, rows_per_turn};
-use crate::shortcuts::Slot;
+use crate::fast_methods::{Native, speed_up};
+use crate::shortcuts::{Exclusive, Slot, Taken};
 use crate::waiting::yield_gil;
 
 /// The rows that `execute` makes at once, and the most of a later batch.
@@ -30,7 +31,7 @@ pub(super) type Aside = Mutex<Option<PyResult<Batch>>>;
 #[pyclass(frozen, subclass, module = "quorate._native")]
 #[derive(Default)]
 pub(crate) struct SqlCursor {
-    fetched: Mutex<Fetched>,
+    fetched: Exclusive<Fetched>,
     connection: Slot<PyAny>,
     /// The connection's `_session`, once a statement has asked for it.
     session: Slot<SqlSession>,
@@ -39,9 +40,10 @@ pub(crate) struct SqlCursor {
 #[derive(Default)]
 struct Fetched {
     session: Option<Py<SqlSession>>,
-    /// None unless the statement gives rows.
-    shape: Option<Arc<Shape>>,
-    batch: Batch,
+    /// Its rows are the present batch.
+    outcome: Outcome,
+    /// The last statement has succeeded, and is one that gives rows.
+    has_rows: bool,
     at: usize,
     /// The batch after this one, if all rows were asked for before its end.
     last: Option<Batch>,
@@ -49,7 +51,6 @@ struct Fetched {
     aside: Option<Arc<Aside>>,
     /// The changed rows, or the rows found so far.
     count: Option<u64>,
-    last_id: Option<LastId>,
     is_closed: bool,
 }
 
@@ -74,31 +75,28 @@ impl SqlCursor {
         self.connection.set(connection.py(), Some(connection));
     }
 
-    /// Runs one statement, with a sequence for ``?`` or a mapping for ``:name``.
-    #[pyo3(signature = (operation, parameters=None))]
-    fn execute<'py>(
-        slf: &Bound<'py, Self>,
+    /// Lets three methods of a subclass run without a frame. Each must only call its native form.
+    #[staticmethod]
+    fn _speed_up(subclass: &Bound<'_, PyAny>) -> PyResult<()> {
+        speed_up::<Execute>(subclass, "execute")?;
+        speed_up::<FetchOne>(subclass, "fetchone")?;
+        speed_up::<FetchAll>(subclass, "fetchall")
+    }
+
+    /// Runs one statement on the session of `connection`.
+    #[pyo3(signature = (operation, parameters))]
+    #[inline(always)]
+    fn _run(
+        slf: &Bound<'_, Self>,
         operation: &str,
-        parameters: Option<&Bound<'py, PyAny>>,
-    ) -> PyResult<Bound<'py, Self>> {
+        parameters: Option<&Bound<'_, PyAny>>,
+    ) -> PyResult<()> {
         let session = slf.get().session.get(slf.py()).map_or_else(|| SqlCursor::look(slf), Ok)?;
-        match slf.get()._execute(&session, operation, parameters) {
-            Ok(()) => Ok(slf.clone()),
-            Err(raised) => Err(SqlCursor::translated(slf, raised)),
-        }
+        let ran = slf.get()._execute(&session, operation, parameters);
+        ran.map_err(|raised| SqlCursor::translated(slf, raised))
     }
 
-    /// The next row, or None.
-    fn fetchone<'py>(slf: &Bound<'py, Self>) -> PyResult<Option<Bound<'py, PyAny>>> {
-        SqlCursor::_one(slf)
-    }
-
-    /// All rows that are left.
-    fn fetchall<'py>(slf: &Bound<'py, Self>) -> PyResult<Bound<'py, PyList>> {
-        SqlCursor::_take(slf, None)
-    }
-
-    #[inline]
+    #[inline(always)]
     fn _execute(
         &self,
         session: &Bound<'_, SqlSession>,
@@ -106,15 +104,18 @@ impl SqlCursor {
         parameters: Option<&Bound<'_, PyAny>>,
     ) -> PyResult<()> {
         let mut given = Given::default();
-        let read = given.read(parameters);
-        let mut fetched = self.cleared(session)?;
-        read?;
-        let (py, rows) = (session.py(), &mut fetched.batch);
-        let ran = session.get().execute(py, statement, &mut given, FIRST_ROWS, rows);
-        let (outcome, aside) = ran.inspect_err(|_| fetched.batch.clear())?;
-        fetched.show(outcome);
-        fetched.aside = aside;
-        Ok(())
+        // Converting a parameter may run the program's code, which may use the cursor.
+        if let Err(raised) = given.read(parameters) {
+            return self._reset(session, None).and(Err(raised));
+        }
+        let fetched = &mut *self.cleared(session)?;
+        let places = (&mut fetched.outcome, &mut fetched.aside);
+        let ran = session.get().execute(session.py(), (statement, &mut given), FIRST_ROWS, places);
+        match ran {
+            Ok(()) => fetched.show(),
+            Err(_) => fetched.outcome = Outcome::default(),
+        }
+        ran
     }
 
     /// As `_execute`, in a transaction of objects.
@@ -127,22 +128,25 @@ impl SqlCursor {
     ) -> PyResult<()> {
         let mut given = Given::default();
         given.read(Some(parameters))?;
-        let mut rows = Batch::default();
-        let outcome = session.get().execute_in(transaction, statement, &mut given, &mut rows)?;
+        let mut outcome = Outcome::default();
+        session.get().execute_in(transaction, statement, &mut given, &mut outcome)?;
         let mut fetched = self.cleared(session)?;
-        fetched.batch = rows;
-        fetched.show(outcome);
+        fetched.outcome = outcome;
+        fetched.show();
         Ok(())
     }
 
     /// Forgets the last statement, in favour of one that has changed so many rows.
+    #[inline(never)]
     fn _reset(&self, session: &Bound<'_, SqlSession>, changes: Option<u64>) -> PyResult<()> {
-        self.cleared(session)?.count = changes;
+        let mut fetched = self.cleared(session)?;
+        fetched.outcome = Outcome::default();
+        fetched.count = changes;
         Ok(())
     }
 
     fn _description(&self, py: Python<'_>) -> PyResult<Option<Py<PyTuple>>> {
-        self.lock(py)?.shape.as_ref().map(|it| Ok(it.head(py)?[2].clone_ref(py))).transpose()
+        self.lock(py)?.shape().map(|it| Ok(it.head(py)?[2].clone_ref(py))).transpose()
     }
 
     fn _rowcount(&self, py: Python<'_>) -> PyResult<i64> {
@@ -157,13 +161,14 @@ impl SqlCursor {
 
     fn _lastrowid(&self, py: Python<'_>) -> PyResult<Option<i64>> {
         let fetched = self.lock(py)?;
-        match (&fetched.last_id, &fetched.session) {
+        match (&fetched.outcome.last_id, &fetched.session) {
             (Some(LastId::Known(rowid)), _) => Ok(Some(*rowid)),
             (Some(LastId::Awaited(row)), Some(session)) => session.get().rowid_of(py, row),
             _ => Ok(None),
         }
     }
 
+    #[inline(always)]
     fn _one<'py>(slf: &Bound<'py, Self>) -> PyResult<Option<Bound<'py, PyAny>>> {
         SqlCursor::fetch(slf, |fetched| fetched.next(slf.py(), false))
     }
@@ -172,7 +177,7 @@ impl SqlCursor {
     fn _take<'py>(slf: &Bound<'py, Self>, count: Option<i64>) -> PyResult<Bound<'py, PyList>> {
         SqlCursor::fetch(slf, |fetched| {
             let (py, rows) = (slf.py(), PyList::empty(slf.py()));
-            let turn = fetched.shape.as_deref().map_or(1, rows_per_turn) as i64;
+            let turn = fetched.shape().map_or(1, rows_per_turn) as i64;
             for taken in 1..=count.unwrap_or(i64::MAX) {
                 let Some(row) = fetched.next(py, count.is_none())? else { break };
                 rows.append(row)?;
@@ -211,6 +216,7 @@ impl SqlCursor {
 }
 
 impl SqlCursor {
+    #[cold]
     fn look<'py>(slf: &Bound<'py, Self>) -> PyResult<Bound<'py, SqlSession>> {
         let py = slf.py();
         let connection = slf.getattr(intern!(py, "connection"))?;
@@ -219,24 +225,26 @@ impl SqlCursor {
         Ok(session)
     }
 
-    #[inline]
-    fn lock(&self, py: Python<'_>) -> PyResult<MutexGuard<'_, Fetched>> {
-        self.fetched.try_lock().ok_or_else(|| in_use(py))
+    #[inline(always)]
+    fn lock<'a>(&'a self, py: Python<'a>) -> PyResult<Taken<'a, Fetched>> {
+        self.fetched.take(py).ok_or_else(|| in_use(py))
     }
 
-    #[inline]
-    fn cleared(&self, session: &Bound<'_, SqlSession>) -> PyResult<MutexGuard<'_, Fetched>> {
+    /// Ends the last statement. The caller replaces its outcome.
+    #[inline(always)]
+    fn cleared<'a>(&'a self, session: &Bound<'a, SqlSession>) -> PyResult<Taken<'a, Fetched>> {
         let mut fetched = self.lock(session.py())?;
         fetched.expect_open(session.py(), Some(session.get()))?;
         fetched.discard();
-        (fetched.shape, fetched.count, fetched.last_id) = (None, None, None);
+        fetched.has_rows = false;
+        fetched.count = None;
         if !fetched.session.as_ref().is_some_and(|known| known.is(session)) {
             fetched.session = Some(session.clone().unbind());
         }
         Ok(fetched)
     }
 
-    #[inline]
+    #[inline(always)]
     fn fetch<R>(
         slf: &Bound<'_, Self>,
         take: impl FnOnce(&mut Fetched) -> PyResult<R>,
@@ -244,7 +252,7 @@ impl SqlCursor {
         let py = slf.py();
         let taken = slf.get().lock(py).and_then(|mut fetched| {
             fetched.expect_open(py, fetched.session.as_ref().map(Py::get))?;
-            if fetched.shape.is_none() {
+            if !fetched.has_rows {
                 let message = "the cursor has no rows to fetch; execute a query first";
                 return Err(misuse(py, "ProgrammingError", message));
             }
@@ -269,32 +277,51 @@ impl Fetched {
         session.map_or(Ok(()), |session| session.expect_open(py))
     }
 
-    #[inline]
-    fn show(&mut self, Outcome { shape, changes, last_id, .. }: Outcome) {
-        self.shape = Some(shape).filter(|shape| !shape.columns.is_empty());
-        self.count = changes.or(self.shape.as_ref().map(|_| self.batch.rows() as u64));
-        self.last_id = last_id;
+    #[inline(always)]
+    fn show(&mut self) {
+        let Outcome { rows, shape, changes, .. } = &self.outcome;
+        self.has_rows = shape.as_ref().is_some_and(|shape| !shape.columns.is_empty());
+        self.count = changes.or(self.has_rows.then_some(rows.rows() as u64));
     }
 
     #[inline]
+    fn shape(&self) -> Option<&Shape> {
+        self.outcome.shape.as_deref().filter(|_| self.has_rows)
+    }
+
+    #[inline(always)]
     fn next<'py>(
         &mut self,
         py: Python<'py>,
         wants_all: bool,
     ) -> PyResult<Option<Bound<'py, PyAny>>> {
-        while self.at == self.batch.rows() {
-            // All at once count against the limit on SQL's memory.
-            let most = (!wants_all).then_some((self.at * 4).clamp(FIRST_ROWS, BATCH_ROWS));
-            self.batch.clear();
-            self.at = 0;
+        if self.at == self.outcome.rows.rows() {
             if self.aside.is_none() && self.last.is_none() {
+                self.outcome.rows.clear();
+                self.at = 0;
                 return Ok(None);
             }
-            let Some(batch) = self.more(py, most)? else { return Ok(None) };
-            self.batch = batch;
+            if !self.refill(py, wants_all)? {
+                return Ok(None);
+            }
         }
         self.at += 1;
-        self.shape.as_ref().map(|shape| shape.row(py, &self.batch, self.at - 1)).transpose()
+        let Outcome { rows, shape, .. } = &self.outcome;
+        shape.as_ref().map(|shape| shape.row(py, rows, self.at - 1)).transpose()
+    }
+
+    /// Replaces a batch that was read to its end. False if no rows are left.
+    #[inline(never)]
+    fn refill(&mut self, py: Python<'_>, wants_all: bool) -> PyResult<bool> {
+        while self.at == self.outcome.rows.rows() {
+            // All at once count against the limit on SQL's memory.
+            let most = (!wants_all).then_some((self.at * 4).clamp(FIRST_ROWS, BATCH_ROWS));
+            self.outcome.rows.clear();
+            self.at = 0;
+            let Some(batch) = self.more(py, most)? else { return Ok(false) };
+            self.outcome.rows = batch;
+        }
+        Ok(true)
     }
 
     fn more(&mut self, py: Python<'_>, most: Option<usize>) -> PyResult<Option<Batch>> {
@@ -307,15 +334,17 @@ impl Fetched {
         Ok(Some(batch))
     }
 
-    #[inline]
+    #[inline(always)]
     fn discard(&mut self) {
-        self.batch.clear();
+        self.outcome.rows.clear();
         self.at = 0;
-        self.last = None;
-        self.abandon();
+        if self.aside.is_some() || self.last.is_some() {
+            self.last = None;
+            self.abandon();
+        }
     }
 
-    #[inline]
+    #[inline(never)]
     fn abandon(&mut self) {
         if let (Some(aside), Some(session)) = (self.aside.take(), &self.session) {
             self.count = match &*aside.lock() {
@@ -330,5 +359,49 @@ impl Fetched {
 impl Drop for Fetched {
     fn drop(&mut self) {
         self.abandon();
+    }
+}
+
+struct Execute;
+struct FetchOne;
+struct FetchAll;
+
+impl Native for Execute {
+    type Class = SqlCursor;
+
+    #[inline(always)]
+    fn call<'py>(
+        slf: &Bound<'py, SqlCursor>,
+        arguments: &[Bound<'py, PyAny>],
+    ) -> Option<PyResult<Bound<'py, PyAny>>> {
+        let ([operation] | [operation, _]) = arguments else { return None };
+        let operation = operation.cast_exact::<PyString>().ok()?.to_str().ok()?;
+        let ran = SqlCursor::_run(slf, operation, arguments.get(1));
+        Some(ran.map(|()| slf.clone().into_any()))
+    }
+}
+
+impl Native for FetchOne {
+    type Class = SqlCursor;
+
+    #[inline(always)]
+    fn call<'py>(
+        slf: &Bound<'py, SqlCursor>,
+        arguments: &[Bound<'py, PyAny>],
+    ) -> Option<PyResult<Bound<'py, PyAny>>> {
+        let none = || slf.py().None().into_bound(slf.py());
+        arguments.is_empty().then(|| Ok(SqlCursor::_one(slf)?.unwrap_or_else(none)))
+    }
+}
+
+impl Native for FetchAll {
+    type Class = SqlCursor;
+
+    #[inline(always)]
+    fn call<'py>(
+        slf: &Bound<'py, SqlCursor>,
+        arguments: &[Bound<'py, PyAny>],
+    ) -> Option<PyResult<Bound<'py, PyAny>>> {
+        arguments.is_empty().then(|| SqlCursor::_take(slf, None).map(Bound::into_any))
     }
 }

@@ -10,7 +10,7 @@ use std::sync::{Arc, OnceLock};
 use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
 use quorate::{CommitError, CommitOptions, Committed, Freshness};
-use quorate_sql::{Batch, Call, Deferred, Error, ErrorKind, Incomplete};
+use quorate_sql::{Call, Deferred, Error, ErrorKind, Incomplete};
 
 use super::ResultBase;
 use super::running::{self, Interrupter, Job, Watched};
@@ -42,7 +42,7 @@ pub(crate) struct Statement {
 
 /// The state of a statement after its run.
 enum Ran {
-    Query(Outcome, Batch),
+    Query(Outcome),
     Write(Deferred, Arc<Shape>),
     /// It lost a conflict that this node knew of.
     Lost,
@@ -75,13 +75,13 @@ impl Statement {
     fn is_query(&self, py: Python<'_>) -> bool {
         let database = self.database.get();
         let Ok(Ok(token)) = database.try_take(py) else { return false };
-        let shape = database.sessions.lend(|place| {
+        let kind = database.sessions.lend(|place| {
             let watched = Watched::at(py, database, place)?;
             watched.session.set_freshness(Some(Freshness::Local));
-            watched.compile(py, &self.text)
+            watched.compile(py, &self.text).map(|shape| shape.kind)
         });
         database.give_back(token);
-        shape.is_ok_and(|shape| shape.kind == Kind::Query)
+        kind.is_ok_and(|kind| kind == Kind::Query)
     }
 
     /// Runs the statement once, and gives its answer or a ticket for it. Either may be False: then
@@ -105,7 +105,7 @@ impl Statement {
 
     /// Runs the statement to its end in this thread.
     fn finish<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
-        super::run_job(py, self.database.get(), &self.job(), &mut self.given().to_owned())
+        super::run_job(py, self.database.get(), self.job(), &mut self.given().to_owned())
     }
 }
 
@@ -134,7 +134,8 @@ impl Statement {
     fn job(&self) -> Job<'_> {
         Job {
             statement: &self.text,
-            interrupter: Some(self.interrupter.clone()),
+            kind: Kind::Query,
+            interrupter: Some(&self.interrupter),
             is_pooled: true,
             most: None,
             freshness: self.freshness,
@@ -155,20 +156,21 @@ impl Statement {
         }
         let watched = Watched::at(py, database, place)?;
         watched.session.set_freshness(self.freshness);
-        let shape = watched.compile(py, &self.text)?;
+        let shape = Arc::clone(watched.compile(py, &self.text)?);
         if !self.given().is_settled() {
             let mut settled = self.given.to_owned();
             settled.settle(py, &shape)?;
             self.settled.get_or_init(|| settled);
         }
-        let mut rows = Batch::default();
-        let outcome = match shape.kind {
+        let mut outcome = Outcome::default();
+        let has_run = match shape.kind {
             Kind::Query if may_block => {
                 let job = (&self.job(), &mut self.given().to_owned());
-                Some(running::run(py, database, place, &shape, job, &mut rows)?)
+                running::run(py, database, place, job, &mut outcome).map(|()| true)?
             }
             Kind::Query => {
-                let tried = watched.execute(&self.text, self.given(), Call::default(), &mut rows);
+                let tried =
+                    watched.execute(&self.text, self.given(), Call::default(), &mut outcome);
                 watched.conclude(py, &self.text, tried)?
             }
             Kind::Write => {
@@ -177,9 +179,9 @@ impl Statement {
                 let deferred = watched.detached(py, &self.text, interrupter, write)?;
                 return Ok(deferred.map_or(Ran::Lost, |deferred| Ran::Write(deferred, shape)));
             }
-            _ => None,
+            _ => false,
         };
-        Ok(outcome.map_or(Ran::NotHere, |outcome| Ran::Query(outcome, rows)))
+        Ok(if has_run { Ran::Query(outcome) } else { Ran::NotHere })
     }
 
     /// None after a conflict.
@@ -210,9 +212,7 @@ impl Statement {
         let ticket = match ran {
             Ran::NotHere | Ran::Write(Deferred::Declined, _) => return Ok(None),
             Ran::Lost => return false.into_py_any(py).map(Some),
-            Ran::Query(outcome, mut rows) => {
-                return Ok(Some(ResultBase::of(py, outcome, &mut rows)?.unbind()));
-            }
+            Ran::Query(mut outcome) => return Ok(Some(ResultBase::of(py, &mut outcome)?.unbind())),
             Ran::Write(Deferred::Submitted(underway, incomplete), shape) => {
                 Ticket::of(database, underway, move |py, outcome| {
                     owned.get().complete(py, incomplete, shape, outcome)
@@ -244,20 +244,21 @@ impl Statement {
             outcome => outcome.or_raise(py)?,
         };
         let database = self.database.get();
-        let mut completed = database.sessions.lend(|place| {
+        let completed = database.sessions.lend(|place| {
             let session = &mut Watched::at(py, database, place)?.session;
             let completed = self
                 .given()
                 .with_params(|params| session.complete(&self.text, params, incomplete, &committed));
             completed.map_err(|error| (error, &*self.text)).or_raise(py)
         })?;
-        let outcome = Outcome {
-            shape,
+        let mut outcome = Outcome {
+            rows: completed.rows,
+            shape: Some(shape),
             goes_on: false,
             changes: Some(completed.changed_rows),
             last_id: completed.last_rowid.map(LastId::Known),
         };
-        ResultBase::of(py, outcome, &mut completed.rows).map(Bound::unbind)
+        ResultBase::of(py, &mut outcome).map(Bound::unbind)
     }
 }
 

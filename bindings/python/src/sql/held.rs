@@ -73,9 +73,6 @@ impl HeldRows {
         shape: &Arc<Shape>,
         batch: &mut Batch,
     ) -> PyResult<Bound<'py, PyAny>> {
-        if batch.rows() == 1 {
-            return Ok(PyList::new(py, [shape.row(py, batch, 0)?])?.into_any());
-        }
         if batch.rows() < ROWS_MIN {
             return Ok(list(py, shape, batch.rows(), |row| shape.row(py, batch, row))?.into_any());
         }

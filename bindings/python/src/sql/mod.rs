@@ -23,7 +23,6 @@ use std::sync::Weak;
 use pyo3::prelude::*;
 use quorate::Freshness;
 use quorate::forks::locks::Mutex;
-use quorate_sql::Batch;
 
 pub(crate) use self::cursor::SqlCursor;
 pub(crate) use self::database::DatabaseBase;
@@ -58,8 +57,8 @@ pub(crate) struct Sessions {
     /// For new connections. Making a session takes as long as a hundred short queries.
     #[allow(clippy::vec_box, reason = "as above")]
     spare: Mutex<Vec<Box<Watched>>>,
-    /// The buffer for the rows of a statement, until they have become Python's.
-    rows: Exclusive<Batch>,
+    /// The place for the result of a statement, until it has become Python's.
+    outcome: Exclusive<Outcome>,
 }
 
 impl Sessions {
@@ -88,25 +87,27 @@ impl Sessions {
     }
 
     /// Makes the `Result` of a statement that `run` runs. No session is held by then.
-    #[inline]
+    #[inline(always)]
     fn result<'py>(
         &self,
         py: Python<'py>,
-        run: impl FnOnce(&mut Batch) -> PyResult<Outcome>,
+        run: impl FnOnce(&mut Outcome) -> PyResult<()>,
     ) -> PyResult<Bound<'py, PyAny>> {
-        let (mut shared, mut own) = (self.rows.take(py), None);
-        let rows = shared.as_deref_mut().unwrap_or_else(|| own.insert(Batch::default()));
-        ResultBase::of(py, run(rows)?, rows)
+        let (mut shared, mut own) = (self.outcome.take(py), None);
+        let outcome = shared.as_deref_mut().unwrap_or_else(|| own.insert(Outcome::default()));
+        let result = run(outcome).and_then(|()| ResultBase::of(py, outcome));
+        outcome.rows.clear();
+        result
     }
 
     /// Lends the place of a session. The caller's token keeps the node alive, so no drop waits.
-    #[inline]
+    #[inline(always)]
     fn lend<R>(&self, work: impl FnOnce(&mut Option<Box<Watched>>) -> R) -> R {
         let mut session = self.idle.lock().pop();
         let result = work(&mut session);
         let mut idle = self.idle.lock();
-        if idle.len() < IDLE_MAX {
-            idle.extend(session.take());
+        if let Some(session) = session.take_if(|_| idle.len() < IDLE_MAX) {
+            idle.push(session);
         }
         result
     }
@@ -127,54 +128,44 @@ fn run_pooled<'py>(
         return deferred::run_on_hub(database, statement, given.to_owned(), freshness);
     }
     let job = Job { statement, is_pooled: true, freshness, ..Job::default() };
-    run_job(py, database.get(), &job, &mut given)
+    run_job(py, database.get(), job, &mut given)
 }
 
-#[inline]
+#[inline(always)]
 fn run_job<'py>(
     py: Python<'py>,
     database: &Database,
-    job: &Job<'_>,
+    job: Job<'_>,
     given: &mut Given<'_>,
 ) -> PyResult<Bound<'py, PyAny>> {
-    database.sessions.result(py, |rows| {
+    database.sessions.result(py, |outcome| {
         let token = database.take(py)?;
-        let outcome = run_on_pool(py, database, (job, given), rows);
+        let ran = database.sessions.lend(|place| {
+            let watched = Watched::at(py, database, place)?;
+            watched.session.set_freshness(job.freshness);
+            let kind = watched.compile(py, job.statement)?.kind;
+            if !matches!(kind, Kind::Query | Kind::Write | Kind::Schema) {
+                return Err(needs_connection(py, kind));
+            }
+            running::run(py, database, place, (&Job { kind, ..job }, given), outcome)
+        });
         database.give_back(token);
-        outcome
+        ran
     })
 }
 
-#[inline]
-fn run_on_pool(
-    py: Python<'_>,
-    database: &Database,
-    (job, given): (&Job<'_>, &mut Given<'_>),
-    rows: &mut Batch,
-) -> PyResult<Outcome> {
-    let statement = job.statement;
-    database.sessions.lend(|place| {
-        let watched = Watched::at(py, database, place)?;
-        watched.session.set_freshness(job.freshness);
-        let shape = watched.compile(py, statement)?;
-        let thing = match shape.kind {
-            Kind::Query | Kind::Write | Kind::Schema => {
-                return running::run(py, database, place, &shape, (job, given), rows);
-            }
-            Kind::Temporary => "temporary table or view",
-            Kind::Freshness => {
-                let message = "nothing was run: db.sql() runs each statement by itself, so this \
-                               pragma would have no effect. Pass freshness= to each call";
-                return Err(error(py, "SqlRefusedError", message));
-            }
-            _ => "transaction",
-        };
-        let message = format!(
-            "nothing was run: db.sql() runs each statement by itself, so it cannot keep a {thing}. \
-             Use quorate.dbapi.connect(db)"
-        );
-        Err(error(py, "SqlRefusedError", message))
-    })
+/// The refusal of a statement whose effect would stay with a session of the pool.
+#[cold]
+fn needs_connection(py: Python<'_>, kind: Kind) -> PyErr {
+    let why = match kind {
+        Kind::Freshness => "this pragma would have no effect. Pass freshness= to each call",
+        Kind::Temporary => {
+            "it cannot keep a temporary table or view. Use quorate.dbapi.connect(db)"
+        }
+        _ => "it cannot keep a transaction. Use quorate.dbapi.connect(db)",
+    };
+    let message = format!("nothing was run: db.sql() runs each statement by itself, so {why}");
+    error(py, "SqlRefusedError", message)
 }
 
 /// Runs one statement in a transaction of objects, and gives its `Result`.
@@ -188,11 +179,12 @@ pub(crate) fn run_in<'py>(
     given.read(parameters)?;
     // An open transaction stands in for the token, unless it is a procedure's.
     transaction.get().inside(py, |_| ())?;
-    database.sessions.result(py, |rows| {
+    database.sessions.result(py, |outcome| {
         let token = is_one_running().then(|| database.take(py)).transpose()?;
-        let run = |place: &mut _| running::run_in(transaction, place, statement, &mut given, rows);
-        let outcome = database.sessions.lend(run);
+        let run =
+            |place: &mut _| running::run_in(transaction, place, statement, &mut given, outcome);
+        let ran = database.sessions.lend(run);
         token.into_iter().for_each(|token| database.give_back(token));
-        outcome
+        ran
     })
 }

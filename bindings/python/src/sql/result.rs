@@ -1,20 +1,19 @@
 //! The native base of `quorate.Result`, so that a statement makes its result without Python.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use pyo3::exceptions::PyAttributeError;
 use pyo3::gc::{PyTraverseError, PyVisit};
 use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
-use pyo3::types::{PyDict, PyList, PyTuple, PyType};
+use pyo3::types::{PyDict, PyInt, PyList, PyTuple};
 use pyo3::{IntoPyObjectExt, intern};
-use quorate_sql::Batch;
 
 use super::HeldRows;
 use super::shape::Shape;
 use super::values::{LastId, Outcome};
-use crate::shortcuts::{Exclusive, blank};
+use crate::shortcuts::{Exclusive, Subclass};
 
 /// The rows and the facts of a statement. A program may assign each fact.
 #[pyclass(frozen, subclass, sequence, module = "quorate._native")]
@@ -30,7 +29,7 @@ struct Parts {
     last_id: Option<i64>,
     /// The facts that were assigned, by [`Fact`].
     assigned: Option<Box<[Option<Py<PyAny>>; 4]>>,
-    /// A list, or [`HeldRows`]. None if there are no rows.
+    /// A list, or [`HeldRows`]. A single row is in a tuple, which is cheaper. None without rows.
     rows: Option<Py<PyAny>>,
     /// The rows have the names of the present `columns`.
     has_names: bool,
@@ -99,7 +98,7 @@ impl ResultBase {
 
     #[getter(_rows)]
     fn all<'py>(&self, py: Python<'py>) -> Bound<'py, PyAny> {
-        self.rows(py).0.unwrap_or_else(|| PyList::empty(py).into_any())
+        self.rows(py).0.map_or_else(|| PyList::empty(py).into_any(), listed)
     }
 
     #[setter(_rows)]
@@ -121,10 +120,10 @@ impl ResultBase {
     /// The first value of the first row; None without rows.
     fn scalar<'py>(&self, py: Python<'py>) -> PyResult<Option<Bound<'py, PyAny>>> {
         let Some(mut rows) = self.rows(py).0 else { return Ok(None) };
-        if !rows.is_instance_of::<PyList>() {
+        if rows.is_instance_of::<HeldRows>() {
             rows = rows.call_method1(intern!(py, "take"), (1,))?;
         }
-        rows.cast::<PyList>()?.iter().next().map(|row| row.get_item(0)).transpose()
+        (!rows.is_empty()?).then(|| rows.get_item(0)?.get_item(0)).transpose()
     }
 
     fn __len__(&self, py: Python<'_>) -> PyResult<usize> {
@@ -139,7 +138,10 @@ impl ResultBase {
         slf: &Bound<'py, Self>,
         at: &Bound<'py, PyAny>,
     ) -> PyResult<Bound<'py, PyAny>> {
-        ResultBase::named(slf)?.get_item(at)
+        let rows = ResultBase::named(slf)?;
+        // A slice of the rows is a list.
+        let rows = if at.is_exact_instance_of::<PyInt>() { rows } else { listed(rows) };
+        rows.get_item(at)
     }
 
     fn __traverse__(&self, visit: PyVisit<'_>) -> Result<(), PyTraverseError> {
@@ -160,23 +162,27 @@ impl ResultBase {
     #[inline]
     pub(super) fn of<'py>(
         py: Python<'py>,
-        Outcome { shape, changes, last_id, .. }: Outcome,
-        batch: &mut Batch,
+        Outcome { rows, shape, changes, last_id, .. }: &mut Outcome,
     ) -> PyResult<Bound<'py, PyAny>> {
-        static RESULT: PyOnceLock<Py<PyType>> = PyOnceLock::new();
-        let rows = (batch.rows() > 0).then(|| HeldRows::of(py, &shape, batch)).transpose();
-        batch.clear();
-        let rows = rows?.map(Bound::unbind);
-        let result = blank(RESULT.import(py, "quorate._results", "Result")?)?;
-        {
-            let parts = &mut *result.cast::<ResultBase>()?.get().0.wait(py);
-            parts.shape = Some(shape);
-            parts.changes = changes.unwrap_or(0);
-            parts.last_id = if let Some(LastId::Known(id)) = last_id { Some(id) } else { None };
-            parts.rows = rows;
-            parts.has_names = true;
-        }
-        tell_fastapi(py).map(|()| result)
+        static RESULT: PyOnceLock<Subclass<ResultBase>> = PyOnceLock::new();
+        let shape = shape.as_ref().expect("a statement has run");
+        let rows = match rows.rows() {
+            0 => None,
+            1 => Some(PyTuple::new(py, [shape.row(py, rows, 0)?])?.into_any()),
+            _ => Some(HeldRows::of(py, shape, rows)?),
+        };
+        let import = || Subclass::new(py.import("quorate._results")?.getattr("Result")?);
+        let class = RESULT.get_or_try_init(py, import)?;
+        tell_fastapi(py)?;
+        let parts = Parts {
+            shape: Some(Arc::clone(shape)),
+            changes: changes.unwrap_or(0),
+            last_id: if let Some(LastId::Known(id)) = last_id { Some(*id) } else { None },
+            assigned: None,
+            rows: rows.map(Bound::unbind),
+            has_names: true,
+        };
+        class.make(py, ResultBase(Exclusive::new(parts)))
     }
 
     #[inline]
@@ -185,12 +191,12 @@ impl ResultBase {
         (parts.rows.as_ref().map(|rows| rows.bind(py).clone()), parts.has_names)
     }
 
-    /// The list of the rows as a program gets them.
+    /// The list or tuple of the rows as a program gets them.
     #[inline]
     fn named<'py>(slf: &Bound<'py, Self>) -> PyResult<Bound<'py, PyAny>> {
         match slf.get().rows(slf.py()) {
             (None, _) => Ok(PyList::empty(slf.py()).into_any()),
-            (Some(rows), true) if rows.is_exact_instance_of::<PyList>() => Ok(rows),
+            (Some(rows), true) if !rows.is_exact_instance_of::<HeldRows>() => Ok(rows),
             _ => slf.call_method0(intern!(slf.py(), "_named")),
         }
     }
@@ -220,16 +226,30 @@ impl ResultBase {
     }
 }
 
+/// The rows in a list, if they are in a tuple.
+fn listed(rows: Bound<'_, PyAny>) -> Bound<'_, PyAny> {
+    rows.cast_exact::<PyTuple>().map(|tuple| tuple.to_list().into_any()).ok().unwrap_or(rows)
+}
+
 /// FastAPI must know the class before it gets the first result, and may be imported at any time.
 #[inline]
 fn tell_fastapi(py: Python<'_>) -> PyResult<()> {
     static MODULES: PyOnceLock<Py<PyDict>> = PyOnceLock::new();
     static IS_TOLD: AtomicBool = AtomicBool::new(false);
-    if !IS_TOLD.load(Ordering::Relaxed)
-        && MODULES.import(py, "sys", "modules")?.contains(intern!(py, "fastapi"))?
-    {
+    /// The number of modules at the last look. An import changes it.
+    static LOOKED_AT: AtomicUsize = AtomicUsize::new(0);
+    if IS_TOLD.load(Ordering::Relaxed) {
+        return Ok(());
+    }
+    let modules = MODULES.import(py, "sys", "modules")?;
+    let count = modules.len();
+    if count == LOOKED_AT.load(Ordering::Relaxed) {
+        return Ok(());
+    }
+    if modules.contains(intern!(py, "fastapi"))? {
         py.import("quorate._results")?.call_method0("_tell_fastapi")?;
         IS_TOLD.store(true, Ordering::Relaxed);
     }
+    LOOKED_AT.store(count, Ordering::Relaxed);
     Ok(())
 }

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use pyo3::prelude::*;
 use quorate::Freshness;
 use quorate::forks::locks::Mutex;
-use quorate_sql::{Batch, Call, Error, ErrorKind, Session};
+use quorate_sql::{Call, Error, ErrorKind, Session};
 
 use super::shape::{Kind, Shape};
 use super::values::{Given, LastId, Outcome};
@@ -47,10 +47,11 @@ impl Interrupter {
     }
 }
 
-#[derive(Default)]
+#[derive(Clone, Copy, Default)]
 pub(super) struct Job<'s> {
     pub(super) statement: &'s str,
-    pub(super) interrupter: Option<Interrupter>,
+    pub(super) kind: Kind,
+    pub(super) interrupter: Option<&'s Interrupter>,
     /// A query stops after so many rows, to go on later.
     pub(super) most: Option<usize>,
     pub(super) is_pooled: bool,
@@ -81,26 +82,25 @@ struct Watch {
 
 /// Runs the statement that the session at `place` has just compiled. The caller holds a token of
 /// the database.
-#[inline]
+#[inline(always)]
 pub(super) fn run(
     py: Python<'_>,
     database: &Database,
     place: &mut Option<Box<Watched>>,
-    shape: &Shape,
     (job, given): (&Job<'_>, &mut Given<'_>),
-    rows: &mut Batch,
-) -> PyResult<Outcome> {
-    if !given.is_settled() {
-        given.settle(py, shape)?;
-    }
+    outcome: &mut Outcome,
+) -> PyResult<()> {
     let watched = place.as_mut().expect("the statement was compiled on it");
+    if !given.is_settled() {
+        given.settle(py, &Arc::clone(watched.shape(job.statement)))?;
+    }
     if !job.is_confirmed {
         freshness::wait(py, watched.session.confirm_statement())?;
     }
     let call = Call { most: job.most, ..Call::default() };
-    match watched.execute(job.statement, given, call, rows).transpose() {
-        Some(result) => watched.conclude(py, job.statement, result),
-        None => run_long(py, database, place, shape, (job, given), rows),
+    match watched.execute(job.statement, given, call, outcome) {
+        Ok(false) => run_long(py, database, place, (job, given), outcome),
+        result => watched.conclude(py, job.statement, result.map(drop)),
     }
 }
 
@@ -110,17 +110,16 @@ fn run_long(
     py: Python<'_>,
     database: &Database,
     place: &mut Option<Box<Watched>>,
-    shape: &Shape,
     (job, given): (&Job<'_>, &Given<'_>),
-    rows: &mut Batch,
-) -> PyResult<Outcome> {
+    outcome: &mut Outcome,
+) -> PyResult<()> {
     if is_greenlet(py)? {
-        return by_helper(py, place, (job, given), rows);
+        return by_helper(py, place, (job, given), outcome);
     }
     let watched = place.as_mut().expect("the statement was compiled on it");
     let (inner, is_inside) = (watched.session.database(), watched.session.in_transaction());
     let waits_deafly = database.has_slow_commits
-        && match shape.kind {
+        && match job.kind {
             Kind::Schema => true,
             // A guest waits for an id before its commit, and a node may have to catch up.
             Kind::Commit => is_inside && inner.is_guest(),
@@ -128,11 +127,11 @@ fn run_long(
             _ => false,
         };
     if waits_deafly && is_main_thread(py)? {
-        return by_helper(py, place, (job, given), rows);
+        return by_helper(py, place, (job, given), outcome);
     }
     let (statement, most) = (job.statement, job.most);
-    watched.detached(py, statement, job.interrupter.clone(), |watched| {
-        watched.complete(statement, given, Call { most, ..Call::default() }, rows)
+    watched.detached(py, statement, job.interrupter.cloned(), |watched| {
+        watched.complete(statement, given, Call { most, ..Call::default() }, outcome)
     })
 }
 
@@ -142,38 +141,42 @@ pub(super) fn run_in(
     place: &mut Option<Box<Watched>>,
     statement: &str,
     given: &mut Given<'_>,
-    rows: &mut Batch,
-) -> PyResult<Outcome> {
+    outcome: &mut Outcome,
+) -> PyResult<()> {
     let (py, lender) = (transaction.py(), transaction.get());
     let watched = Watched::at(py, lender.database.get(), place)?;
     // The transaction has its snapshot, so there is nothing to confirm.
     let freshness = watched.session.freshness();
     watched.session.set_freshness(Some(Freshness::Local));
-    let shape = watched.compile(py, statement);
+    let compiled = watched.compile(py, statement).map(drop);
     watched.session.set_freshness(freshness);
-    let shape = shape?;
+    compiled?;
     if !given.is_settled() {
-        given.settle(py, &shape)?;
+        given.settle(py, &Arc::clone(watched.shape(statement)))?;
     }
     let tried = lender.inside(py, |tx| {
-        watched.execute(statement, given, Call { lent: Some(tx), ..Call::default() }, rows)
+        watched.execute(statement, given, Call { lent: Some(tx), ..Call::default() }, outcome)
     })?;
-    let outcome = match tried.transpose() {
-        Some(result) => Ok(result),
-        None => {
+    let ran = match tried {
+        Ok(false) => {
             watched.arm(py, Some(lender.interrupter().clone()))?;
             let given = &*given;
             lender.detached(py, |tx| {
-                watched.complete(statement, given, Call { lent: Some(tx), ..Call::default() }, rows)
+                watched.complete(
+                    statement,
+                    given,
+                    Call { lent: Some(tx), ..Call::default() },
+                    outcome,
+                )
             })
         }
+        result => Ok(result.map(drop)),
     };
     if let Some(class) = watched.session.take_emptied() {
         lender.written.note_emptied(class);
     }
     let shown = Written::follow(transaction, watched.session.take_touched());
-    let outcome = watched.conclude(py, statement, outcome?)?;
-    shown.map(|()| outcome)
+    watched.conclude(py, statement, ran?).and(shown)
 }
 
 /// After an interruption the session stays with the helper if the commit is still under way.
@@ -181,17 +184,17 @@ fn by_helper(
     py: Python<'_>,
     place: &mut Option<Box<Watched>>,
     (job, given): (&Job<'_>, &Given<'_>),
-    rows: &mut Batch,
-) -> PyResult<Outcome> {
+    outcome: &mut Outcome,
+) -> PyResult<()> {
     let mut watched = place.take().expect("the statement was compiled on it");
-    let interrupter = job.interrupter.clone().unwrap_or_default();
+    let interrupter = job.interrupter.cloned().unwrap_or_default();
     watched.set_watch(Some(interrupter.clone()), false);
     let (statement, given) = (job.statement.to_owned(), given.to_owned());
     let mut errand = Errand::start_or_run(py, move || {
-        let mut rows = Batch::default();
-        let result = watched.complete(&statement, &given, Call::default(), &mut rows);
+        let mut made = Outcome::default();
+        let result = watched.complete(&statement, &given, Call::default(), &mut made);
         watched.watch.lock().interrupter = None;
-        (watched, result, rows)
+        (watched, result, made)
     })?;
     let (ended, interrupted) = match errand.wait(py) {
         Ok(ended) => (ended, None),
@@ -205,14 +208,14 @@ fn by_helper(
         }
     };
     let (watched, result, made) = ended?;
-    *rows = made;
+    *outcome = made;
     let watched = place.insert(watched);
     let Some(raised) = interrupted else {
         return watched.disarm(py, job.statement, result);
     };
     watched.watch.lock().warnings.clear();
     match result {
-        Ok(_) => raised.add_note(py, COMPLETED)?,
+        Ok(()) => raised.add_note(py, COMPLETED)?,
         Err(error) if job.is_pooled && error.kind() == ErrorKind::Interrupted => {}
         Err(error) => raised.add_note(py, error.to_string())?,
     }
@@ -262,23 +265,33 @@ impl Watched {
     }
 
     /// Makes a statement the session's current one.
-    #[inline]
-    pub(super) fn compile(&mut self, py: Python<'_>, statement: &str) -> PyResult<Arc<Shape>> {
+    #[inline(always)]
+    pub(super) fn compile(&mut self, py: Python<'_>, statement: &str) -> PyResult<&Arc<Shape>> {
+        if !self.session.select(statement) {
+            self.describe(py, statement)?;
+        }
+        Ok(self.shape(statement))
+    }
+
+    #[cold]
+    fn describe(&mut self, py: Python<'_>, statement: &str) -> PyResult<()> {
         let describe = |watched: &mut Watched, is_confirmed| {
             watched.detached(py, statement, None, |it| {
                 it.session.describe_without_waiting(statement, is_confirmed)
             })
         };
-        if !self.session.select(statement) && !describe(self, false)? {
+        if !describe(self, false)? {
             freshness::wait(py, self.session.confirm_transaction())?;
             describe(self, true)?;
         }
-        Ok(self.shape(statement))
+        Ok(())
     }
 
-    #[inline]
-    fn shape(&mut self, statement: &str) -> Arc<Shape> {
-        self.session.note(|facts, schema| Shape::new(statement, facts, schema, &mut self.schema))
+    /// The shape of the session's current statement, which has this text.
+    #[inline(always)]
+    fn shape(&mut self, statement: &str) -> &Arc<Shape> {
+        let copy = &mut self.schema;
+        self.session.note(|facts, schema| Arc::new(Shape::new(statement, facts, schema, copy)))
     }
 
     /// Runs `work` while other threads run and Ctrl-C is heard.
@@ -339,28 +352,34 @@ impl Watched {
         Ok(done)
     }
 
-    /// Runs the current statement. None if it was tried, and needs more than its budget.
-    #[inline]
+    /// Runs the current statement. False if it was tried, and needs more than its budget.
+    #[inline(always)]
     pub(super) fn execute(
         &mut self,
         statement: &str,
         given: &Given<'_>,
         call: Call<'_>,
-        rows: &mut Batch,
-    ) -> Result<Option<Outcome>, Error> {
+        outcome: &mut Outcome,
+    ) -> Result<bool, Error> {
         given.check(&mut self.session, statement)?;
+        let (session, rows) = (&mut self.session, &mut outcome.rows);
+        let ran = given.with_params(move |params| session.call(statement, params, call, rows))?;
         let session = &mut self.session;
-        let ran = given.with_params(|params| session.call(statement, params, call, rows))?;
-        let Some(ran) = ran else { return Ok(None) };
+        let Some(ran) = ran else { return Ok(false) };
+        outcome.goes_on = ran.goes_on;
+        outcome.changes = ran.changed_rows;
         // Asking for a rowid that is still awaited would reserve autoids.
-        let last_id = match ran.has_inserted.then(|| session.awaited_row()) {
+        outcome.last_id = match ran.has_inserted.then(|| session.awaited_row()) {
             Some(Some(row)) => Some(LastId::Awaited(row)),
             Some(None) => session.last_insert_rowid().map(LastId::Known),
             None => None,
         };
         // The run may have compiled the statement anew, for another schema.
         let shape = self.shape(statement);
-        Ok(Some(Outcome { shape, goes_on: ran.goes_on, changes: ran.changed_rows, last_id }))
+        if !outcome.shape.as_ref().is_some_and(|known| Arc::ptr_eq(known, shape)) {
+            outcome.shape = Some(Arc::clone(shape));
+        }
+        Ok(true)
     }
 
     /// The same without a budget.
@@ -370,10 +389,11 @@ impl Watched {
         statement: &str,
         given: &Given<'_>,
         call: Call<'_>,
-        rows: &mut Batch,
-    ) -> Result<Outcome, Error> {
-        let outcome = self.execute(statement, given, Call { may_block: true, ..call }, rows)?;
-        Ok(outcome.expect("only a statement that is tried gives up"))
+        outcome: &mut Outcome,
+    ) -> Result<(), Error> {
+        let has_run = self.execute(statement, given, Call { may_block: true, ..call }, outcome)?;
+        assert!(has_run, "only a statement that is tried gives up");
+        Ok(())
     }
 }
 

@@ -118,7 +118,7 @@ impl SqlSession {
 
     /// Compiles a statement, and names its sort: "write", "schema" or "other".
     fn kind(&self, py: Python<'_>, statement: &str) -> PyResult<&'static str> {
-        Ok(match self.with_held(py, |held| self.shape(py, held, statement))?.kind {
+        Ok(match self.with_held(py, |held| Ok(self.shape(py, held, statement)?.kind))? {
             Kind::Write => "write",
             Kind::Schema => "schema",
             _ => "other",
@@ -146,7 +146,8 @@ impl SqlSession {
         for (step, parameters) in each.try_iter()?.enumerate() {
             let given = Given::copies_of(&parameters?).and_then(|mut given| {
                 if !given.is_settled() {
-                    given.settle(py, &*self.with_held(py, |it| self.shape(py, it, statement))?)?;
+                    let shape = self.with_held(py, |it| self.shape(py, it, statement).cloned())?;
+                    given.settle(py, &shape)?;
                 }
                 Ok(given)
             });
@@ -164,8 +165,8 @@ impl SqlSession {
                 chunk.clear();
             }
             if let Some(given) = single {
-                let (outcome, _) =
-                    self.execute(py, statement, &mut given?, 0, &mut Batch::default())?;
+                let mut outcome = Outcome::default();
+                self.execute(py, (statement, &mut given?), 0, (&mut outcome, &mut None))?;
                 changes += outcome.changes.unwrap_or(0);
             }
             if step % CHUNK_ROWS == CHUNK_ROWS - 1 {
@@ -249,34 +250,37 @@ impl SqlSession {
         }
     }
 
-    /// Runs a statement. A query that has more than `first` rows may go on.
-    #[inline]
+    /// Runs a statement. A query that has more than `first` rows may go on, and then sets `aside`.
+    #[inline(always)]
     pub(super) fn execute(
         &self,
         py: Python<'_>,
-        mut statement: &str,
-        given: &mut Given<'_>,
+        (mut statement, given): (&str, &mut Given<'_>),
         first: usize,
-        rows: &mut Batch,
-    ) -> PyResult<(Outcome, Option<Arc<Aside>>)> {
-        self.with_held(py, |held| {
-            let mut shape = self.shape(py, held, statement)?;
-            if held.is_serializable && shape.kind == (Kind::Begin { is_plain: true }) {
+        (outcome, aside): (&mut Outcome, &mut Option<Arc<Aside>>),
+    ) -> PyResult<()> {
+        let mut held = self.enter(py)?;
+        let mut run = || {
+            let mut kind = self.shape(py, &mut held, statement)?.kind;
+            if held.is_serializable && matches!(kind, Kind::Begin { is_plain: true }) {
                 statement = "BEGIN SERIALIZABLE";
-                shape = self.shape(py, held, statement)?;
+                kind = self.compile(py, &mut held, statement)?;
             }
-            if self.prepare(py, held, shape.kind)? {
-                shape = self.shape(py, held, statement)?;
+            if self.prepare(py, &mut held, kind)? {
+                kind = self.compile(py, &mut held, statement)?;
             }
             // Outside of a transaction a half-read cursor must keep no snapshot and no token.
             let most = (self.streams && held.is_inside()).then_some(first);
-            let job = (&Job { statement, most, ..Job::default() }, given);
-            let outcome =
-                running::run(py, self.database.get(), &mut held.session, &shape, job, rows)?;
-            let aside = outcome.goes_on.then(Arc::default);
-            held.aside = aside.as_ref().map(Arc::downgrade);
-            Ok((outcome, aside))
-        })
+            let job = (&Job { statement, kind, most, ..Job::default() }, &mut *given);
+            running::run(py, self.database.get(), &mut held.session, job, outcome)?;
+            if outcome.goes_on {
+                held.aside = Some(Arc::downgrade(aside.insert(Arc::default())));
+            }
+            Ok(())
+        };
+        let ran = run();
+        self.release(held);
+        ran
     }
 
     /// The transaction stands in for the token.
@@ -285,10 +289,10 @@ impl SqlSession {
         transaction: &Bound<'_, Transaction>,
         statement: &str,
         given: &mut Given<'_>,
-        rows: &mut Batch,
-    ) -> PyResult<Outcome> {
+        outcome: &mut Outcome,
+    ) -> PyResult<()> {
         let place = &mut self.lock(transaction.py())?.session;
-        running::run_in(transaction, place, statement, given, rows)
+        running::run_in(transaction, place, statement, given, outcome)
     }
 
     /// The next rows of a query, and true if it goes on. Its error is given again and again.
@@ -380,18 +384,17 @@ impl SqlSession {
     }
 
     /// Begins or ends the transaction as a statement needs it. True if that may have run another.
-    #[inline]
+    #[inline(always)]
     fn prepare(&self, py: Python<'_>, held: &mut Held, kind: Kind) -> PyResult<bool> {
         let is_inside = held.is_inside();
-        if kind == Kind::Freshness {
-            return Ok(false);
-        }
-        if kind == Kind::Schema {
-            return self.prepare_definition(py, held).map(|()| true);
+        match kind {
+            Kind::Freshness => return Ok(false),
+            Kind::Schema => return self.prepare_definition(py, held).map(|()| true),
+            _ => {}
         }
         held.has_only_defined &=
             is_inside && matches!(kind, Kind::Query | Kind::Temporary | Kind::Savepoint);
-        held.is_idle &= kind == Kind::Query;
+        held.is_idle &= matches!(kind, Kind::Query);
         let begins = !is_inside && matches!(kind, Kind::Query | Kind::Write | Kind::Savepoint);
         let Some(begin) = held.begin.as_ref().filter(|_| begins).cloned() else { return Ok(false) };
         self.control(py, held, &begin)?;
@@ -415,19 +418,29 @@ impl SqlSession {
         if held.is_explicit { self.control(py, held, "BEGIN") } else { Ok(()) }
     }
 
+    #[inline(never)]
     fn control(&self, py: Python<'_>, held: &mut Held, statement: &str) -> PyResult<()> {
-        let shape = self.shape(py, held, statement)?;
-        let job = (&Job { statement, ..Job::default() }, &mut Given::default());
-        let rows = &mut Batch::default();
-        running::run(py, self.database.get(), &mut held.session, &shape, job, rows).map(drop)
+        let kind = self.shape(py, held, statement)?.kind;
+        let job = (&Job { statement, kind, ..Job::default() }, &mut Given::default());
+        running::run(py, self.database.get(), &mut held.session, job, &mut Outcome::default())
     }
 
-    #[inline]
-    fn shape(&self, py: Python<'_>, held: &mut Held, statement: &str) -> PyResult<Arc<Shape>> {
+    #[inline(never)]
+    fn compile(&self, py: Python<'_>, held: &mut Held, statement: &str) -> PyResult<Kind> {
+        Ok(self.shape(py, held, statement)?.kind)
+    }
+
+    #[inline(always)]
+    fn shape<'h>(
+        &self,
+        py: Python<'_>,
+        held: &'h mut Held,
+        statement: &str,
+    ) -> PyResult<&'h Arc<Shape>> {
         Watched::at(py, self.database.get(), &mut held.session)?.compile(py, statement)
     }
 
-    #[inline]
+    #[inline(always)]
     fn lock(&self, py: Python<'_>) -> PyResult<MutexGuard<'_, Held>> {
         self.database.get().process.check(py)?;
         self.held.as_ref().expect("only the drop takes it").try_lock().ok_or_else(|| in_use(py))
@@ -440,24 +453,52 @@ impl SqlSession {
         py: Python<'_>,
         work: impl FnOnce(&mut Held) -> PyResult<R>,
     ) -> PyResult<R> {
+        let mut held = self.enter(py)?;
+        let result = work(&mut held);
+        self.release(held);
+        result
+    }
+
+    /// Locks the session, with a token and with no query going on. [`SqlSession::release`] follows.
+    #[inline(always)]
+    fn enter(&self, py: Python<'_>) -> PyResult<MutexGuard<'_, Held>> {
         self.expect_open(py)?;
         let mut held = self.lock(py)?;
+        if held.token.is_none() {
+            held.token = self.database.get().take_idle();
+        }
+        match &held.session {
+            Some(watched) if held.token.is_some() && held.aside.is_none() => {
+                held.freshness = watched.session.freshness();
+                Ok(held)
+            }
+            _ => self.enter_slowly(py, held),
+        }
+    }
+
+    #[cold]
+    fn enter_slowly<'s>(
+        &'s self,
+        py: Python<'_>,
+        mut held: MutexGuard<'s, Held>,
+    ) -> PyResult<MutexGuard<'s, Held>> {
         if held.token.is_none() {
             drop(held); // a greenlet may wait for the token, while another closes the database
             let token = self.database.get().take(py)?;
             held = self.lock(py)?;
             held.token.get_or_insert(token);
         }
-        let drained = if held.aside.is_some() { self.drain(py, &mut held) } else { Ok(()) };
-        let result = drained.and_then(|()| {
-            held.keep_freshness(py, self.database.get())?;
-            work(&mut held)
-        });
-        self.release(held);
-        result
+        match self.drain(py, &mut held).and_then(|()| held.keep_freshness(py, self.database.get()))
+        {
+            Ok(()) => Ok(held),
+            Err(raised) => {
+                self.release(held);
+                Err(raised)
+            }
+        }
     }
 
-    #[inline]
+    #[inline(always)]
     fn release(&self, mut held: MutexGuard<'_, Held>) {
         if !held.is_inside()
             && let Some(token) = held.token.take()
@@ -470,7 +511,6 @@ impl SqlSession {
 
 impl Held {
     /// Notes the session's freshness, or gives it to the successor of a session that is gone.
-    #[inline]
     fn keep_freshness(&mut self, py: Python<'_>, database: &Database) -> PyResult<()> {
         match &self.session {
             Some(watched) => self.freshness = watched.session.freshness(),
@@ -482,6 +522,7 @@ impl Held {
         Ok(())
     }
 
+    #[inline]
     fn is_inside(&self) -> bool {
         self.session.as_ref().is_some_and(|watched| watched.session.in_transaction())
     }

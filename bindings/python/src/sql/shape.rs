@@ -13,8 +13,9 @@ use super::values::{field_of, plain, typed};
 use crate::shortcuts::{TupleClass, tuple_of_class};
 use crate::{moments, text_types};
 
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Clone, Copy, Default, PartialEq)]
 pub(super) enum Kind {
+    #[default]
     Query,
     Write,
     Schema,
@@ -178,7 +179,7 @@ impl Shape {
     }
 
     /// A row whose values are attributes too.
-    #[inline]
+    #[inline(always)]
     pub(super) fn row<'py>(
         &self,
         py: Python<'py>,

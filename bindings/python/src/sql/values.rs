@@ -11,7 +11,9 @@ use pyo3::sync::PyOnceLock;
 use pyo3::types::{PyByteArray, PyBytes, PyFloat, PyInt, PyList, PyMapping, PyString, PyTuple};
 use quorate::Dictionary as Schema;
 use quorate::schema::{FieldDef, Type};
-use quorate_sql::{AwaitedRow, Column, Compared, Error, Params, Session, SqlValue, to_value};
+use quorate_sql::{
+    AwaitedRow, Batch, Column, Compared, Error, Params, Session, SqlValue, to_value,
+};
 use smallvec::SmallVec;
 
 use super::shape::{AsText, Shape};
@@ -65,9 +67,12 @@ enum Disguise {
     Uuid,
 }
 
-/// A statement that has run.
+/// The result of a statement. It is filled in its place, and serves one statement after another.
+#[derive(Default)]
 pub(super) struct Outcome {
-    pub(super) shape: Arc<Shape>,
+    pub(super) rows: Batch,
+    /// None until a statement has succeeded.
+    pub(super) shape: Option<Arc<Shape>>,
     /// The session may have more rows.
     pub(super) goes_on: bool,
     pub(super) changes: Option<u64>,
@@ -82,7 +87,7 @@ pub(super) enum LastId {
 
 impl<'a> Given<'a> {
     /// Takes the parameters in. It is filled in its place, since moving it takes long.
-    #[inline]
+    #[inline(always)]
     pub(super) fn read(&mut self, given: Option<&'a Bound<'_, PyAny>>) -> PyResult<()> {
         let Some(given) = given else { return Ok(()) };
         // A tuple never changes, and the caller keeps it alive, also while other threads run.
@@ -107,6 +112,7 @@ impl<'a> Given<'a> {
         Given { values: values.collect(), extras: self.extras.clone() }
     }
 
+    #[inline(never)]
     fn read_copies(&mut self, given: &Bound<'_, PyAny>) -> PyResult<()> {
         if let Ok(tuple) = given.cast::<PyTuple>() {
             return tuple.iter_borrowed().try_for_each(|value| self.push(&value));
@@ -248,8 +254,16 @@ impl<'a> Given<'a> {
         self.values.iter().map(length).sum()
     }
 
-    #[inline]
+    #[inline(always)]
     pub(super) fn with_params<R>(&self, run: impl FnOnce(Params<'_>) -> R) -> R {
+        match self.extras {
+            None => run(Params::Positional(&self.values)),
+            Some(_) => self.with_other_params(run),
+        }
+    }
+
+    #[inline(never)]
+    fn with_other_params<R>(&self, run: impl FnOnce(Params<'_>) -> R) -> R {
         let (named, plain): (Vec<_>, _);
         let mut params = Params::Positional(&self.values);
         if let Some(Extras { names, numbers, .. }) = self.extras.as_deref() {
@@ -268,6 +282,7 @@ impl<'a> Given<'a> {
 }
 
 impl Extras {
+    #[inline(never)]
     fn check(&self, session: &mut Session, statement: &str) -> Result<(), Error> {
         const ITEMS: &str = "To compare with its items, write IN (SELECT value FROM json_each(?))";
         if self.disguised.is_empty() {

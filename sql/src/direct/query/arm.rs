@@ -79,6 +79,10 @@ impl Arm {
         !matches!(&self.plan.access, Access::Ordered(it) if it.terms < self.plan.order.len())
     }
 
+    pub(super) fn is_scan(&self) -> bool {
+        !matches!(self.plan.access, Access::Index(_) | Access::Ordered(_))
+    }
+
     /// True if its index gives the order, and passes over most rows with equal values.
     pub(super) fn skips_duplicates(&self) -> bool {
         let is_by_index = matches!(self.plan.access, Access::Index(_));

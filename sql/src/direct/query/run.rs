@@ -14,6 +14,7 @@ use super::{Aggregate, Field, Output, Query};
 use crate::batch::Filling;
 use crate::context::{Context, Open};
 use crate::direct::{copy, shown};
+use crate::filter::Check;
 use crate::series::Cell;
 use crate::tables::keys::Key;
 use crate::walk::ordered::compare;
@@ -182,6 +183,12 @@ impl<'t> Run<'t> {
         let all: SmallVec<[SqlValue<'_>; 8]> =
             values.iter().map(SqlValue::borrowed).chain(lent).collect();
         self.search(context, &all)
+    }
+
+    /// The checks of a search that has no index, and so reads the whole table by places.
+    pub(in crate::direct) fn checks_of_scan(&self) -> Option<&[(usize, Check)]> {
+        let ([arm], [rows]) = (&self.query.arms[..], &self.arms[..]) else { return None };
+        arm.is_scan().then_some(&rows.checks[..])
     }
 
     /// Passes each row to `see`, for a search without an order and a limit.

@@ -13,7 +13,7 @@ use crate::session::run::change::Change;
 use crate::sqlite::Statement;
 use crate::syntax::{self, Body, Control, Tree, Verb};
 use crate::tables::expiry;
-use crate::{Column, Error, Session};
+use crate::{Column, Error, Session, SqlValue};
 
 /// The statements that a session keeps compiled, and the bytes of their texts.
 const CACHED_STATEMENTS: usize = 256;
@@ -107,70 +107,94 @@ pub(crate) enum Action {
 /// Compiled statements by their text. When it is full, the least recently used one goes.
 #[derive(Default)]
 pub(crate) struct Cache {
-    entries: Vec<Entry>,
+    /// The statement that was asked for last. Each run looks at it many times.
+    current: Option<Box<Entry>>,
+    /// All others, with a gap at the position of the current one.
+    entries: Vec<Option<Box<Entry>>>,
     positions: HashMap<Rc<str>, usize>,
-    /// The position of the statement that was asked for last.
-    current: usize,
     clock: u64,
     bytes: usize,
 }
 
 struct Entry {
     sql: Rc<str>,
+    position: usize,
     used: u64,
     prepared: Prepared,
 }
+
+const SELECTED: &str = "a statement was asked for";
 
 impl Cache {
     /// Makes the statement the current one, if it is there.
     #[inline]
     pub(crate) fn select(&mut self, sql: &str) -> bool {
-        if self.entries.get(self.current).is_some_and(|entry| *entry.sql == *sql) {
-            return true;
-        }
-        let Some(position) = self.positions.get(sql) else { return false };
-        (self.current, self.clock) = (*position, self.clock + 1);
-        self.entries[self.current].used = self.clock;
+        self.current.as_ref().is_some_and(|entry| *entry.sql == *sql) || self.select_other(sql)
+    }
+
+    #[inline(never)]
+    fn select_other(&mut self, sql: &str) -> bool {
+        let Some(&position) = self.positions.get(sql) else { return false };
+        self.put_back();
+        self.current = self.entries[position].take();
         true
+    }
+
+    fn put_back(&mut self) {
+        let Some(mut entry) = self.current.take() else { return };
+        self.clock += 1;
+        entry.used = self.clock;
+        let position = entry.position;
+        self.entries[position] = Some(entry);
     }
 
     /// Adds a statement as the current one.
     pub(crate) fn insert(&mut self, sql: &str, prepared: Prepared) {
+        self.put_back();
         self.bytes += sql.len();
         while self.entries.len() >= CACHED_STATEMENTS || self.bytes > CACHED_BYTES {
-            let oldest = (0..self.entries.len()).min_by_key(|at| self.entries[*at].used);
-            let Some(oldest) = oldest else { break };
-            let gone = self.entries.swap_remove(oldest);
+            let oldest = self.entries.iter().flatten().min_by_key(|entry| entry.used);
+            let Some(&Entry { position, .. }) = oldest.map(Box::as_ref) else { break };
+            let gone = self.entries.swap_remove(position).expect("it was just found");
             self.bytes -= gone.sql.len();
             self.positions.remove(&gone.sql);
-            if let Some(moved) = self.entries.get(oldest) {
-                self.positions.insert(Rc::clone(&moved.sql), oldest);
+            if let Some(Some(moved)) = self.entries.get_mut(position) {
+                moved.position = position;
+                self.positions.insert(Rc::clone(&moved.sql), position);
             }
         }
         let sql = Rc::<str>::from(sql);
-        (self.current, self.clock) = (self.entries.len(), self.clock + 1);
-        self.positions.insert(Rc::clone(&sql), self.current);
-        self.entries.push(Entry { sql, used: self.clock, prepared });
+        let position = self.entries.len();
+        self.positions.insert(Rc::clone(&sql), position);
+        self.entries.push(None);
+        self.current = Some(Box::new(Entry { sql, position, used: 0, prepared }));
     }
 
     #[inline]
     pub(crate) fn current(&self) -> &Prepared {
-        &self.entries[self.current].prepared
+        &self.current.as_ref().expect(SELECTED).prepared
     }
 
     /// None if the cache was emptied since a statement was asked for.
     #[inline]
     pub(crate) fn current_if_any(&mut self) -> Option<&mut Prepared> {
-        self.entries.get_mut(self.current).map(|entry| &mut entry.prepared)
+        self.current.as_mut().map(|entry| &mut entry.prepared)
     }
 
     #[inline]
     pub(crate) fn current_mut(&mut self) -> &mut Prepared {
-        &mut self.entries[self.current].prepared
+        self.current_if_any().expect(SELECTED)
     }
 }
 
 impl Prepared {
+    /// True if these are all its parameters, and none needs a conversion or a look.
+    #[inline]
+    pub(crate) fn takes_as_they_are(&self, values: &[SqlValue<'_>]) -> bool {
+        values.len() == self.description.parameters.len()
+            && self.slots.len() + self.texts.len() + self.doubted.len() == 0
+    }
+
     pub(crate) fn new(kind: StatementKind, action: Action) -> Prepared {
         let (parameters, columns) = (Vec::new(), Vec::new());
         let description = Description {

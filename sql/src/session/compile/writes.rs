@@ -15,6 +15,7 @@ use crate::session::compile::prepare::{Action, Prepared, mixed_with_catalog};
 use crate::session::run::change::{Change, Upsert};
 use crate::syntax::{self, Edits, ExprId, Node, OnViolation, Span, Tree, Verb, Write};
 use crate::tables::Table;
+use crate::write::NewRow;
 use crate::{Batch, Error, ErrorKind, Session, StatementKind, quote_name};
 
 impl Session {
@@ -42,6 +43,7 @@ impl Session {
             upserts: Vec::new(),
             returning: None,
             spellings: Vec::new(),
+            row: NewRow::default(),
         };
         match self.compile_clauses(tree, write, &mut change, &mut names_autoid) {
             Ok(()) => {}

@@ -137,23 +137,23 @@ impl Session {
         }
     }
 
+    #[inline]
     fn commit_change(
         &mut self,
         values: &[SqlValue<'_>],
         changed: &mut Changed,
     ) -> Result<(), Error> {
-        self.prepare_commit()?;
-        if let Some(committed) = self.commit_engine()?
-            && let Some(written) = &mut changed.written
-        {
-            self.context.interrupt.stop_trying();
-            self.return_again(values, written, &committed);
-        }
-        Ok(())
+        self.commit_engine(|session, committed| {
+            if let Some(written) = &mut changed.written {
+                session.context.interrupt.stop_trying();
+                session.return_again(values, written, committed);
+            }
+        })
     }
 
     /// Runs `RETURNING` again with the numbers that the commit gave. The statement has committed,
     /// so if that fails, the rows of the first run stand. The caller ends the transaction.
+    #[inline(never)]
     pub(crate) fn return_again(
         &mut self,
         values: &[SqlValue<'_>],

@@ -12,12 +12,12 @@ use std::time::Duration;
 
 use quorate::{CommitError, FreshError, Freshness, Index, Isolation};
 
-use crate::direct::Direct;
 use crate::error::engine;
 use crate::memory::WRITE_SET_BYTES;
-use crate::session::compile::prepare::Action;
+use crate::session::compile::prepare::{Action, Prepared};
+use crate::syntax::OnViolation;
 use crate::turns::Turn;
-use crate::{Error, ErrorKind, Session};
+use crate::{Error, ErrorKind, Session, SqlValue};
 
 /// A statement takes a turn after so many losses.
 const LOSSES_BEFORE_TURN: u32 = 2;
@@ -48,13 +48,16 @@ pub(crate) struct Attempts {
 impl Session {
     /// The isolation of the engine's transaction that this statement begins.
     #[inline]
-    pub(crate) fn isolation_for(&self, writes: bool, attempts: &Attempts) -> Isolation {
+    pub(crate) fn isolation_for(
+        &self,
+        writes: bool,
+        values: &[SqlValue<'_>],
+        attempts: &Attempts,
+    ) -> Isolation {
         let (asked, protects_reads) = match &self.explicit {
             Some(explicit) => (explicit.isolation, writes && self.queries_its_table()),
-            // Its read of the row would make an addition conflict.
-            None if self.cache.current().kept.direct.as_ref().is_some_and(Direct::is_update) => {
-                (None, false)
-            }
+            // Noting its reads would cost time, and would make an addition conflict.
+            None if writes && self.writes_what_it_reads(values) => (None, false),
             None => (self.isolation, attempts.weakened.is_none()),
         };
         asked.unwrap_or(if protects_reads { Isolation::Serializable } else { Isolation::Snapshot })
@@ -117,6 +120,16 @@ impl Session {
             Some(more) => std::thread::park_timeout(Duration::from_micros(50 << more.min(7))),
         }
         if self.context.interrupt.is_due() { Err(Error::interrupted()) } else { Ok(()) }
+    }
+
+    #[inline]
+    fn writes_what_it_reads(&self, values: &[SqlValue<'_>]) -> bool {
+        let Prepared { action: Action::Change(change), kept, .. } = self.cache.current() else {
+            return false;
+        };
+        let Some(direct) = &kept.direct else { return false };
+        change.on_violation == OnViolation::Abort
+            && direct.writes_what_it_reads(values, &change.conflicts)
     }
 
     fn queries_its_table(&self) -> bool {

@@ -15,7 +15,7 @@ use crate::sqlite::Statement;
 use crate::syntax::{OnViolation, Verb};
 use crate::tables::Table;
 use crate::write::{NewRow, Returning, Target, Writing, Written};
-use crate::{Batch, Error, ErrorKind, SqlValue, to_sql};
+use crate::{Batch, Error, ErrorKind, SqlValue};
 
 pub(crate) struct Change {
     pub(crate) table: Rc<Table>,
@@ -32,6 +32,7 @@ pub(crate) struct Change {
     /// The positions of the parameters that are the digits of a decimal, each with that of its old
     /// spelling.
     pub(crate) spellings: Vec<(usize, usize)>,
+    pub(crate) row: NewRow,
 }
 
 pub(crate) struct Upsert {
@@ -91,9 +92,11 @@ impl Change {
             writing.returning = Some(Returning { rows: Vec::new(), columns, needs_autoids });
         }
 
+        let inserting = (&mut self.row, &self.conflicts[..]);
         let by_direct =
-            direct.and_then(|it| it.write((context, writing), values, &self.conflicts, may_add));
+            direct.and_then(|it| it.write((context, writing), values, inserting, may_add));
         let mut result = by_direct.unwrap_or_else(|| self.write_fed(context, writing, values));
+        self.row.trim();
         if result.is_ok() {
             result = writing.update_blocked().and(result);
         }
@@ -142,10 +145,10 @@ impl Change {
             if let (SqlValue::Text(new), SqlValue::Text(old)) = (&values[*new], &values[*old])
                 && new != old
             {
-                writing.spellings.insert(new.to_string(), old.to_string());
+                writing.spellings.get_or_insert_default().insert(new.to_string(), old.to_string());
             }
         }
-        let Change { feed, conflicts, upserts, .. } = self;
+        let Change { feed, conflicts, upserts, row, .. } = self;
         match self.verb {
             Verb::Delete => feed.run((context, writing), values, |to, row| row.delete(to))?,
             Verb::Update => {
@@ -153,13 +156,12 @@ impl Change {
                 feed.run((context, writing), values, |to, row| row.update(to))?;
             }
             Verb::Insert => feed.run((context, writing), values, |writing, fed| {
-                let row = &mut NewRow::default();
                 match fed.make_row(writing, row)? {
                     false => Ok(()),
                     true if conflicts.is_empty() => writing.insert(row),
                     true => writing.upsert(row, conflicts, |writing, clause, holder, excluded| {
                         let Some(upsert) = &mut upserts[clause] else { return Ok(()) };
-                        upsert.update((context, writing), values, holder, excluded)
+                        upsert.update((context, writing), values, holder.0, excluded)
                     }),
                 }
             })?,
@@ -212,16 +214,10 @@ impl Upsert {
         let values = &values[..self.parameters];
         statement.bind(values.len(), &reference_text(holder.reference()).into())?;
         for (position, at) in (values.len() + 1..).zip(&self.excluded) {
-            statement.bind(position, &shown(table, *at, row))?;
+            statement.bind(position, &table.shown_among(*at, row))?;
         }
         self.feed.run((context, writing), values, |to, row| row.update(to))
     }
-}
-
-/// The value of a column among those of all fields.
-fn shown<'v>(table: &'v Table, at: usize, fields: &'v [Value]) -> SqlValue<'v> {
-    let column = &table.columns[at];
-    table.shown(at, to_sql(&table.dictionary, &column.ty, &fields[column.field()]))
 }
 
 /// `RETURNING` of plain columns. A pending autoid is taken now, unless the commit is to give it.
@@ -235,7 +231,7 @@ fn copy_columns(
     let mut filling = rows.fill(direct.columns.len(), &context.interrupt);
     for (handle, fields) in written {
         for at in &direct.columns {
-            let mut value = shown(table, *at, fields);
+            let mut value = table.shown_among(*at, fields);
             let is_autoid = table.class().autoid.is_some() && table.row_key == Some(*at);
             if is_autoid && value == SqlValue::Null && context.needs_autoids() {
                 context.interrupt.begin_long_work()?;

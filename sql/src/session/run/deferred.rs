@@ -157,11 +157,12 @@ impl Session {
     ) -> Result<Deferred, Error> {
         let mut attempts = Attempts::default();
         let values = loop {
-            let values = self.bind(sql, params)?;
+            self.prepare_for(sql, params)?;
+            let values = self.bind(params)?;
             if !matches!(self.cache.current().action, Action::Change(_)) {
                 return Ok(Deferred::Declined);
             }
-            let isolation = self.isolation_for(true, &attempts);
+            let isolation = self.isolation_for(true, &values, &attempts);
             if self.enter(Access::ReadWrite, isolation, &mut attempts)? {
                 break values;
             }

@@ -2,12 +2,12 @@
 //! stay with its compiled form. None of it is public interface.
 
 use std::any::Any;
-use std::sync::Arc;
 
 use quorate::Transaction;
 use quorate::forks::floats::with_standard_floats;
 
 use crate::direct::Direct;
+use crate::session::compile::prepare::Prepared;
 use crate::{Batch, Carried, Description, Error, ErrorKind, Params, Rows, Session};
 
 /// What the session keeps beside a compiled statement.
@@ -16,7 +16,14 @@ pub(crate) struct Kept {
     pub(crate) direct: Option<Direct>,
     /// Its last run went beyond the budget, so the next one is not tried.
     pub(crate) was_long: bool,
-    note: Option<Arc<dyn Any + Send + Sync>>,
+    note: Option<Box<dyn Any + Send + Sync>>,
+}
+
+impl Kept {
+    #[cold]
+    fn make_note<T: Any + Send + Sync>(&mut self, make: impl FnOnce() -> T) {
+        self.note = Some(Box::new(make()));
+    }
 }
 
 /// How [`Session::call`] runs a statement.
@@ -69,7 +76,7 @@ impl Session {
                 None => session.run(sql, params, true)?,
             };
             let goes_on = session.gather(call.most, true)?;
-            std::mem::swap(rows, &mut session.rows);
+            rows.take_from(&mut session.rows);
             let has_inserted = session.context.rowids.is_last_new.get() && changed_rows.is_some();
             Ok(Ran { changed_rows, has_inserted, goes_on })
         });
@@ -89,13 +96,12 @@ impl Session {
     pub fn note<T: Any + Send + Sync>(
         &mut self,
         make: impl FnOnce(&Description, &quorate::Dictionary) -> T,
-    ) -> Arc<T> {
-        let prepared = self.cache.current_mut();
-        prepared.kept.note.clone().and_then(|note| note.downcast().ok()).unwrap_or_else(|| {
-            let note = Arc::new(make(&prepared.description, self.database.dictionary()));
-            prepared.kept.note = Some(Arc::<T>::clone(&note));
-            note
-        })
+    ) -> &T {
+        let Prepared { kept, description, .. } = self.cache.current_mut();
+        if kept.note.is_none() {
+            kept.make_note(|| make(description, self.database.dictionary()));
+        }
+        kept.note.as_ref().and_then(|note| note.downcast_ref()).expect("a session has one driver")
     }
 
     /// Rolls back a transaction that has only read, and forgets all but the compiled statements.

@@ -15,8 +15,6 @@ from ._exceptions import InterfaceError, ProgrammingError, translate, translated
 
 # Not called through ``self``, since a program's subclass may have such names of its own.
 _Native = _native.SqlCursor
-_execute = _Native.execute
-_one = _Native._one
 
 
 class Connection:
@@ -179,7 +177,7 @@ class Cursor(_native.SqlCursor):
 
     def execute(self, operation: str, parameters: Parameters | None = None) -> Cursor:
         """Runs one statement, with a sequence for ``?`` or a mapping for ``:name``."""
-        _execute(self, operation, parameters)
+        _Native._run(self, operation, parameters)
         return self
 
     @translated
@@ -194,15 +192,15 @@ class Cursor(_native.SqlCursor):
 
     def fetchone(self) -> Any:
         """The next row, or None."""
-        return _one(self)
+        return _Native._one(self)
 
     def fetchmany(self, size: int | None = None) -> list[Any]:
         """The next ``size`` rows, by default ``arraysize``."""
-        return self._take(self.arraysize if size is None else size)
+        return _Native._take(self, self.arraysize if size is None else size)
 
     def fetchall(self) -> list[Any]:
         """All rows that are left."""
-        return self._take(None)
+        return _Native._take(self, None)
 
     def setinputsizes(self, sizes: object) -> None:
         """Does nothing."""
@@ -224,6 +222,9 @@ class Cursor(_native.SqlCursor):
         if isinstance(error, ProgrammingError):
             self.connection._open()  # a cursor that has run nothing knows no session
         translate(error)
+
+
+_Native._speed_up(Cursor)
 
 
 def _next_by_fetchone(self: Cursor) -> Any:
