@@ -362,3 +362,17 @@ def test_a_mock_can_spy_on_statements() -> None:
             with mock.patch.object(type(owner), name, autospec=True, side_effect=real) as spy:
                 assert [*getattr(owner, name)("SELECT 1")] == [(1,)]
             spy.assert_called_once_with(owner, "SELECT 1")
+
+
+@pytest.mark.parametrize("count", [0, 1, 2, 3000])
+def test_a_result_of_any_length_is_a_sequence(count: int) -> None:
+    with quorate.open("counts", COUNTS) as db:
+        numbers = "WITH s(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM s) SELECT n FROM s LIMIT ?"
+        rows = [(n + 1,) for n in range(count)]
+        uses: list[Callable[[Any], object]] = [list, len, lambda it: it[:], lambda it: it[::-1]]
+        for use in uses:
+            assert use(db.sql(numbers, (count,))) == use(rows)
+        assert db.sql(numbers, (count,)).scalar() == (1 if rows else None)
+        assert db.sql(numbers, (count,)).dicts() == [{"n": n} for (n,) in rows]
+        with pytest.raises(IndexError):
+            db.sql(numbers, (count,))[count]

@@ -84,6 +84,47 @@ fn a_statement_is_tried_again_once_it_was_short() {
 }
 
 #[test]
+fn a_commit_that_gives_up_leaves_its_transaction_whole() {
+    let session = &mut filled(5);
+    // The row with the key 5 is too long for a small commit.
+    session.execute_script("BEGIN; UPDATE t SET n = 9 WHERE k > 3").unwrap();
+    assert_eq!(call(session, "COMMIT", false), None);
+    assert!(session.in_transaction());
+    assert_eq!(call(session, "COMMIT", true), Some(0));
+    assert_eq!(ask(&mut Session::new(session.database()).unwrap(), "SELECT sum(n) FROM t"), "24");
+}
+
+#[test]
+fn generated_keys_follow_the_rows_of_their_own_statement() {
+    let session = &mut filled(2);
+    let rows = "(NULL), (NULL), (10), (NULL), (7), (NULL), (NULL)";
+    let keys = ask(session, &format!("INSERT INTO t (k) VALUES {rows} RETURNING k"));
+    assert_eq!(keys, "3, 4, 10, 11, 7, 12, 13");
+    ask(session, "CREATE UNIQUE INDEX by_s ON t (n)");
+    let rows = "(50), (50), (51), (50), (52)";
+    let keys = ask(session, &format!("INSERT OR IGNORE INTO t (n) VALUES {rows} RETURNING k"));
+    assert_eq!(keys, "14, 15, 16");
+}
+
+#[test]
+fn concurrent_upserts_lose_no_count_and_make_no_key_twice() {
+    const UPSERT: &str =
+        "INSERT INTO t (k, n) VALUES (?, 1) ON CONFLICT (k) DO UPDATE SET n = n + 1";
+    let first = &mut filled(0);
+    std::thread::scope(|scope| {
+        for _ in 0..3 {
+            let mut session = Session::new(first.database()).unwrap();
+            scope.spawn(move || {
+                for step in 0..3000_i64 {
+                    assert_eq!(session.execute(UPSERT, &[(step / 3).into()]).unwrap(), 1);
+                }
+            });
+        }
+    });
+    assert_eq!(ask(first, "SELECT count(*), min(n), max(n) FROM t"), "1000 9 9");
+}
+
+#[test]
 fn everyday_statements_fit_the_budget() {
     let session = &mut filled(2000);
     for (sql, rows) in [
@@ -107,6 +148,8 @@ fn a_write_that_is_rolled_back_still_protects_the_rows_that_it_has_read() {
         "UPDATE t SET n = n * 2 WHERE k = 1 RETURNING n",
         "UPDATE t SET n = 8 WHERE k < 3 RETURNING g",
         "UPDATE t SET n = n * 2 RETURNING n",
+        "UPDATE t SET n = n + 1",
+        "UPDATE t SET n = 8 WHERE n = 2",
         "INSERT INTO t (k) VALUES (1) ON CONFLICT DO UPDATE SET n = 8 RETURNING g",
         "DELETE FROM t WHERE k = 1 RETURNING n",
     ] {
