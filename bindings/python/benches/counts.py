@@ -24,16 +24,16 @@ from quorate import dbapi
 
 import sql
 
-#: About 4 % above the present counts. Lower them after a change that saves instructions.
+#: 2 to 4 % above the present counts. Lower them after a change that saves instructions.
 CEILINGS = {
-    "a column by key, `db.sql`": 7150,
-    "a column by key, `dbapi`": 6100,
-    "update by key, with its commit": 10_600,
-    "insert, with its commit": 11_700,
-    "upsert, with its commit": 12_700,
-    "`BEGIN`, read, update, insert, `COMMIT`": 32_000,
-    "join: the orders of an address": 22_700,
-    "each row of an update with a `WHERE`": 2600,
+    "a column by key, `db.sql`": 5800,
+    "a column by key, `dbapi`": 4150,
+    "update by key, with its commit": 8000,
+    "insert, with its commit": 9200,
+    "upsert, with its commit": 8700,
+    "`BEGIN`, read, update, insert, `COMMIT`": 24_500,
+    "join: the orders of an address": 21_600,
+    "each row of an update with a `WHERE`": 1800,
 }
 CALLS = 500
 SALES = 20_000
