@@ -19,8 +19,8 @@ use crate::rowid::{LastRow, unless_refused};
 use crate::syntax::OnViolation;
 use crate::tables::Table;
 use crate::uncommitted::Uncommitted;
-use crate::walk::Found;
 use crate::{Error, ErrorKind, SqlValue};
+use target::Holder;
 pub(crate) use target::Target;
 
 /// A row that a statement has written or deleted, with a value for each field of its class.
@@ -73,7 +73,7 @@ pub(crate) struct Writing<'a> {
     /// The text that release 0.2 stored for a decimal parameter, by the digits that are stored now.
     pub(crate) spellings: Option<BTreeMap<String, String>>,
     pub(crate) warning: Option<String>,
-    /// The greatest `INTEGER PRIMARY KEY`, if the last action has inserted a row with a generated one.
+    /// The greatest `INTEGER PRIMARY KEY`, if the last action has generated and inserted it.
     greatest_key: Option<i128>,
 }
 
@@ -215,7 +215,7 @@ impl<'a> Writing<'a> {
         &mut self,
         row: &mut NewRow,
         clauses: &[Vec<usize>],
-        update: impl FnOnce(&mut Self, usize, &Found<'a>, &[Value]) -> Result<(), Error>,
+        update: impl FnOnce(&mut Self, usize, &Holder<'a>, &[Value]) -> Result<(), Error>,
     ) -> Result<(), Error> {
         self.number(&mut row.values)?;
         let target = self.target;

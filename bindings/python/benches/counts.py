@@ -24,16 +24,16 @@ from quorate import dbapi
 
 import sql
 
-#: 2 to 4 % above the present counts. Lower them after a change that saves instructions.
+#: About 4 % above the present counts. Lower them after a change that saves instructions.
 CEILINGS = {
-    "a column by key, `db.sql`": 5800,
-    "a column by key, `dbapi`": 4150,
+    "a column by key, `db.sql`": 5700,
+    "a column by key, `dbapi`": 4000,
     "update by key, with its commit": 8000,
     "insert, with its commit": 9200,
-    "upsert, with its commit": 8700,
-    "`BEGIN`, read, update, insert, `COMMIT`": 24_500,
-    "join: the orders of an address": 21_600,
-    "each row of an update with a `WHERE`": 1800,
+    "upsert, with its commit": 8550,
+    "`BEGIN`, read, update, insert, `COMMIT`": 24_000,
+    "join: the orders of an address": 20_850,
+    "each row of an update with a `WHERE`": 1770,
 }
 CALLS = 500
 SALES = 20_000

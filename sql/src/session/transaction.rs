@@ -211,8 +211,8 @@ impl Session {
         self.idle = Some(open);
     }
 
-    /// Commits the engine's transaction, if one is open, and shows the result to `then`. A statement
-    /// that is tried gives up before a commit that could take long, and the transaction stays.
+    /// Commits the engine's transaction, if one is open, and shows the result to `then`. A tried
+    /// statement gives up before a commit that could take long, and the transaction stays.
     #[inline]
     pub(crate) fn commit_engine(
         &mut self,

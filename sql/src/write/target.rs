@@ -1,14 +1,16 @@
 //! The table that a statement writes to: its generated keys, and the rows that a new key meets.
 
 use quorate::schema::ValueError;
-use quorate::{Handle, Transaction, Value};
+use quorate::{Handle, Record, Transaction, Value};
 use smallvec::SmallVec;
 
 use crate::Error;
 use crate::convert::{integer, misfit};
 use crate::rowid::Rowids;
 use crate::tables::{Table, TableColumn, TableIndex};
-use crate::walk::Found;
+
+/// A row that has a unique key.
+pub(crate) type Holder<'t> = (Handle, Record<'t>);
 
 /// A table in a transaction.
 #[derive(Clone, Copy)]
@@ -97,7 +99,7 @@ impl<'a> Target<'a> {
         &self,
         index: &TableIndex,
         values: &[Value],
-    ) -> Result<Option<Found<'a>>, Error> {
+    ) -> Result<Option<Holder<'a>>, Error> {
         if let ([(column, _)], true) = (&index.parts[..], index.is_unique)
             && let [field] = self.table.columns[*column].path[..]
             && index.keys.elements.is_empty()
@@ -109,7 +111,7 @@ impl<'a> Target<'a> {
     }
 
     #[inline]
-    fn holder(&self, index: &TableIndex, key: &[Value]) -> Result<Option<Found<'a>>, Error> {
+    fn holder(&self, index: &TableIndex, key: &[Value]) -> Result<Option<Holder<'a>>, Error> {
         if key.iter().any(Value::is_null) {
             return Ok(None);
         }
