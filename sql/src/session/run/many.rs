@@ -10,6 +10,9 @@ use crate::uncommitted::Uncommitted;
 use crate::write::{NewRow, Target, Writing};
 use crate::{Error, Session, SqlValue};
 
+/// So many rows go to the engine at once. The next ones reuse the memory of their values.
+const GROUP_ROWS: usize = 32;
+
 impl Session {
     /// Runs a statement once for each row of parameters, until one fails, and gives the number of
     /// changed rows. Inside `BEGIN` plain INSERTs are made together, which is faster; outside, each
@@ -43,34 +46,44 @@ impl Session {
         let target = Target { table, transaction, rowids };
         let unused = &mut Uncommitted::default();
         let writing = Writing::new(target, &self.context.interrupt, unused, OnViolation::Abort);
-        let made = |values: &[SqlValue<'_>]| {
+        let fill = |row: &mut NewRow, values: &[SqlValue<'_>]| {
             (values.len() == prepared.description.parameters.len()).then_some(())?;
-            let mut row = NewRow::default();
-            writing.make_row(&mut row, direct.plain_row(values)?).ok()?;
-            Some(row)
+            writing.make_row(row, direct.plain_row(values)?).ok().map(drop)
         };
         let columns = (table.visible * size_of::<SqlValue<'_>>()) as u64;
         let bytes_of = |row: &NewRow| WRITTEN_ROW_BYTES + columns + row.given_bytes;
 
         let mut uncommitted = self.context.uncommitted.borrow_mut();
-        let (bytes, first) = (uncommitted.bytes(), transaction.next_id());
-        let all = rows.iter().enumerate().map_while(|(step, values)| {
-            self.context.interrupt.at_step(step).ok()?;
-            let row = made(values)?;
-            uncommitted.meter.add(bytes_of(&row)).ok().map(|()| row.values)
-        });
         let names: Vec<&str> = class.fields.iter().map(|field| field.name.as_str()).collect();
-        let writes = transaction.writes();
-        // The row that fails runs again by itself, and so does one that needs a number.
-        let _ = transaction.insert_many(&class.name, &names, all);
-        let count = transaction.writes() - writes;
-        if count < rows.len() {
-            let kept = rows[..count].iter().filter_map(|row| made(row));
-            uncommitted.lower_to(bytes + kept.map(|row| bytes_of(&row)).sum::<u64>());
+        let first = transaction.next_id();
+        let mut group = Vec::new();
+        group.resize_with(GROUP_ROWS.min(rows.len()), NewRow::default);
+        let mut count = 0;
+        let mut key = None;
+        for chunk in rows.chunks(GROUP_ROWS) {
+            let bytes = uncommitted.bytes();
+            let mut made = 0;
+            while made < chunk.len()
+                && self.context.interrupt.at_step(count + made).is_ok()
+                && fill(&mut group[made], &chunk[made]).is_some()
+                && uncommitted.meter.add(bytes_of(&group[made])).is_ok()
+            {
+                made += 1;
+            }
+            let writes = transaction.writes();
+            let values = group[..made].iter().map(|row| &row.values);
+            // The row that fails runs again by itself, and so does one that needs a number.
+            let _ = transaction.insert_many(&class.name, &names, values);
+            let inserted = &group[..transaction.writes() - writes];
+            count += inserted.len();
+            key = inserted.last().map_or(key, |row| target.row_key(&row.values));
+            if inserted.len() < chunk.len() {
+                uncommitted.lower_to(bytes + inserted.iter().map(bytes_of).sum::<u64>());
+                break;
+            }
         }
 
         let last = count.checked_sub(1)?;
-        let key = made(&rows[last]).and_then(|row| target.row_key(&row.values));
         let (id, creation) = (first + last as u64, quorate::Reference::PROVISIONAL);
         let handle = Handle::from_reference(table.class, quorate::Reference { id, creation });
         rowids.note_insert(key.map_or(LastRow::Awaited(handle), LastRow::Known));
