@@ -326,7 +326,13 @@ impl<'a> Author<'a> {
                 format!("({left}) {not}IN ({})", self.subquery(&columns, scope, depth))
             }
             _ => {
-                let rows = dice.list(4, ", ", || row(&|it| self.constant(it.kind)));
+                // An enum reads infinity as its member `Inf`, as a write does. SQLite's text does
+                // not, if the last row has a subquery's column without affinity.
+                let constant = |it: &Named| match self.constant(it.kind) {
+                    text if it.kind.field == "Color" => text.replace("9e999", "'Inf'"),
+                    text => text,
+                };
+                let rows = dice.list(4, ", ", || row(&constant));
                 format!("({left}) {not}IN ({}{rows})", dice.pick(&["", "VALUES "]))
             }
         }
