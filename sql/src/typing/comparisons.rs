@@ -241,18 +241,30 @@ impl Typer<'_, '_> {
         match mixed.filter(|_| left.ty.column().is_none_or(TableColumn::is_text)) {
             Some(mixed) => {
                 let typed = mixed.in_place(mixed.ty.unmixed().clone());
-                self.convert_for(&typed, rights.iter().copied());
-                let edits = self.edits.len();
-                self.convert_for(&typed, [left]);
-                // The column keeps its affinity, by which it equals a number on the right side.
-                if left.is_stored() && self.edits.len() > edits {
-                    self.edits.wrap(left.span, "CAST(", "AS TEXT)");
+                for right in rights {
+                    // A list has no affinity, and there a converted boolean must stay a number.
+                    match typed.ty.is_temporal() {
+                        true => self.convert_keeping_affinity(&typed, right),
+                        false => self.convert_for(&typed, [*right]),
+                    }
                 }
+                self.convert_keeping_affinity(&typed, left);
             }
             None => {
                 self.convert_for(left, rights.iter().copied());
                 self.convert_for(&right, [left]);
             }
+        }
+    }
+
+    /// Converts `value` for a choice among values of `typed` and others. If it has the affinity of
+    /// text, it still equals a number among those others.
+    pub(super) fn convert_keeping_affinity(&mut self, typed: &Expression, value: &Expression) {
+        let edits = self.edits.len();
+        self.convert_for(typed, [value]);
+        let is_text = matches!(value.ty.plain(), Ty::Text);
+        if is_text && self.note(value.id).has_text_affinity && self.edits.len() > edits {
+            self.edits.wrap(value.span, "CAST(", "AS TEXT)");
         }
     }
 

@@ -41,10 +41,9 @@ impl Typer<'_, '_> {
             let known = self.recursive_decimals.get(&id.0).cloned().unwrap_or_default();
             if let Some(own) = own {
                 let fields = arms[0].fields.iter().enumerate().map(|(at, field)| {
-                    Field::new(
-                        &field.name,
-                        if known.contains(&at) { Ty::Decimal } else { field.ty.clone() },
-                    )
+                    let ty = if known.contains(&at) { Ty::Decimal } else { field.ty.clone() };
+                    let has_text_affinity = field.has_text_affinity;
+                    Field { has_text_affinity, ..Field::new(&field.name, ty) }
                 });
                 let mut first = Relation::of(fields);
                 first.is_partial = arms[0].is_partial;
@@ -225,6 +224,7 @@ impl Typer<'_, '_> {
         for (at, field) in result.fields.iter_mut().enumerate() {
             let unknown = Field::new("", Ty::Unknown);
             let theirs = other.fields.get(at).filter(|_| is_known).unwrap_or(&unknown);
+            field.has_text_affinity |= theirs.has_text_affinity;
             let constant =
                 |it: &Field| if let [only] = &it.values[..] { self.constant(only) } else { None };
             let is_text = |ty: &Ty| ty.column().is_some_and(|it| it.is_text());

@@ -112,7 +112,7 @@ impl Typer<'_, '_> {
             Node::Clock => (Ty::Text, Form::Other),
             Node::Column { table, name } => self.column(id, *table, *name),
             Node::Unary { sign, operand } => self.unary(id, *sign, *operand)?,
-            Node::Cast { operand, ty } => self.cast(*operand, *ty)?,
+            Node::Cast { operand, ty } => self.cast(id, *operand, *ty)?,
             Node::Case(case) => self.case(id, case)?,
             Node::Call(call) => self.call(id, call)?,
             Node::Row(items) => (Ty::Unknown, Form::Row(self.expressions(items)?)),
@@ -158,6 +158,7 @@ impl Typer<'_, '_> {
             self.note(result).is_read_by_alias = true;
         }
         self.note(id).bound = found.bound;
+        self.note(id).has_text_affinity = found.has_text_affinity;
         self.read_definition(id, found.definition);
         (found.ty, Form::Column { is_stored: found.is_stored })
     }
@@ -173,6 +174,7 @@ impl Typer<'_, '_> {
         Ok(match &result.fields[..] {
             [only] if !result.is_partial => {
                 self.read_definition(id, only.definition);
+                self.note(id).has_text_affinity = only.has_text_affinity;
                 computed(only.ty.clone())
             }
             _ => (Ty::Unknown, Form::Query(Box::new(result))),
@@ -228,7 +230,10 @@ impl Typer<'_, '_> {
                 let right = self.expression(right)?;
                 return Ok((self.binary(&left, operator, &right), Form::Other));
             }
-            Node::Collate { .. } => return Ok((left.ty.clone(), left.passed_on())),
+            Node::Collate { .. } => {
+                self.note(id).has_text_affinity = self.note(left.id).has_text_affinity;
+                return Ok((left.ty.clone(), left.passed_on()));
+            }
             Node::Between { is_negated, low, high, .. } => {
                 let bounds = [self.expression(low)?, self.expression(high)?];
                 self.is_bound = true;
@@ -298,7 +303,7 @@ impl Typer<'_, '_> {
         Ok((self.one_of(&results), Form::Other))
     }
 
-    fn cast(&mut self, operand: ExprId, ty: Option<usize>) -> Result<(Ty, Form), Error> {
+    fn cast(&mut self, id: ExprId, operand: ExprId, ty: Option<usize>) -> Result<(Ty, Form), Error> {
         let value = self.expression(operand)?;
         let name = ty.map(|it| self.tree.name(it).to_ascii_uppercase()).unwrap_or_default();
         if name == text_type_name(TextType::Decimal) {
@@ -315,6 +320,7 @@ impl Typer<'_, '_> {
         let ty = kinds.into_iter().find(|it| name.contains(it.0)).map_or(Ty::Real, |it| it.1);
         if matches!(ty, Ty::Text) {
             self.use_as_text(operand);
+            self.note(id).has_text_affinity = true;
         }
         Ok((ty, value.passed_on()))
     }

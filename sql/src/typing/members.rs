@@ -147,7 +147,10 @@ impl Typer<'_, '_> {
             } else {
                 let mixed = [left, &right].into_iter().find(|it| matches!(it.ty, Ty::Mixed(_)));
                 let mixed = mixed.map(|it| it.in_place(it.ty.unmixed().clone()));
-                self.convert_for(mixed.as_ref().unwrap_or(&right), [left]);
+                match &mixed {
+                    Some(typed) => self.convert_keeping_affinity(typed, left),
+                    None => self.convert_for(&right, [left]),
+                }
                 let typed = mixed.as_ref().unwrap_or(left);
                 self.doubt(&typed.ty, &right);
                 conversion(&typed.ty).filter(|_| needs_conversion(typed, &right))

@@ -93,6 +93,8 @@ struct Note {
     definition: Option<usize>,
     /// It is a result that another expression reads by its alias.
     is_read_by_alias: bool,
+    /// SQLite makes text of a number that is compared with it, as for a column of text.
+    has_text_affinity: bool,
     /// It is a term of a write's `WHERE`, with only `AND` and `OR` around it.
     selects_rows: bool,
 }

@@ -186,6 +186,7 @@ impl Typer<'_, '_> {
                     let mut field = Field::new(name, value.ty.clone());
                     field.is_alias = alias.is_some();
                     field.bound = self.bindings.column(value.id);
+                    field.has_text_affinity = self.note(value.id).has_text_affinity;
                     field.values.push(value);
                     result.fields.push(field);
                 }

@@ -19,6 +19,8 @@ pub(super) struct Field {
     pub(super) ty: Ty,
     /// Its place in [`Typer::definitions`], if it may hold an open number.
     pub(super) definition: Option<usize>,
+    /// A column of text keeps its affinity through a query. The result of a function has none.
+    pub(super) has_text_affinity: bool,
     /// Only within its query: the expressions that give it, which `*` lacks.
     pub(super) values: Vec<Expression>,
     /// Likewise, the column of a class that it is.
@@ -53,6 +55,7 @@ pub(super) struct Scope {
 pub(super) struct Found {
     pub(super) ty: Ty,
     pub(super) is_stored: bool,
+    pub(super) has_text_affinity: bool,
     pub(super) bound: Option<Bound>,
     pub(super) definition: Option<usize>,
     /// The result that the name is an alias of.
@@ -61,7 +64,14 @@ pub(super) struct Found {
 
 impl Found {
     pub(super) fn of(ty: Ty) -> Found {
-        Found { ty, is_stored: false, bound: None, definition: None, result: None }
+        Found {
+            ty,
+            is_stored: false,
+            has_text_affinity: false,
+            bound: None,
+            definition: None,
+            result: None,
+        }
     }
 }
 
@@ -71,6 +81,7 @@ impl Field {
             name: name.into(),
             ty,
             definition: None,
+            has_text_affinity: false,
             values: Vec::new(),
             bound: None,
             is_alias: false,
@@ -93,6 +104,7 @@ impl Relation {
         let of_class = self.class.iter().flat_map(|(table, source)| {
             (0..table.visible).map(|column| Field {
                 bound: Some(Bound { source: *source, column }),
+                has_text_affinity: table.columns[column].is_text(),
                 ..Field::new(&table.columns[column].name, Ty::Column(Rc::clone(table), column))
             })
         });
@@ -115,6 +127,7 @@ impl Relation {
             let bound = Some(Bound { source: *source, column });
             return Some(Found {
                 is_stored: true,
+                has_text_affinity: table.columns[column].is_text(),
                 bound,
                 ..Found::of(Ty::Column(Rc::clone(table), column))
             });
@@ -123,6 +136,7 @@ impl Relation {
         Some(Found {
             ty: field.ty.clone(),
             is_stored: self.class.is_some(),
+            has_text_affinity: field.has_text_affinity,
             bound: field.bound,
             definition: field.definition,
             result: field.values.first().map(|value| value.id),

@@ -264,3 +264,44 @@ fn a_temporary_column_keeps_its_affinity_between_text_and_a_date() {
     assert_eq!(ask(s, "SELECT n FROM x, e WHERE n BETWEEN low AND day"), "10");
     assert_eq!(ask(s, "SELECT n FROM x, e WHERE n NOT BETWEEN low AND day"), "5");
 }
+
+#[test]
+fn text_beside_a_number_and_a_date_has_the_affinity_that_sqlite_gives_it() {
+    let (mut ours, mut theirs) = (session(""), rusqlite::Connection::open_in_memory().unwrap());
+    for sql in [
+        "CREATE TABLE t (id INTEGER PRIMARY KEY, s TEXT, at DATETIME, flag BOOLEAN)",
+        "INSERT INTO t VALUES (1, '1', NULL, NULL), (2, '2', NULL, NULL), (3, NULL, NULL, NULL)",
+    ] {
+        ours.run(sql).unwrap();
+        theirs.run(sql).unwrap();
+    }
+    let texts = [
+        "s",
+        "s COLLATE NOCASE",
+        "CAST(id AS TEXT)",
+        "(SELECT s FROM t i WHERE i.id = t.id)",
+        "+s",
+        "coalesce(s, s)",
+        "s || ''",
+    ];
+    let tests = [
+        "$ IN (1, at)",
+        "$ IN (flag, 2)",
+        "$ IN (SELECT coalesce(at, 1) FROM t)",
+        "$ = coalesce(at, 1)",
+        "coalesce(at, 1) = $",
+        "CASE $ WHEN at THEN 0 WHEN 1 THEN 1 END",
+    ];
+    for (text, test) in texts.into_iter().flat_map(|text| tests.map(|test| (text, test))) {
+        let inner = format!("SELECT id, {text} AS x, at, flag FROM t");
+        let outer = test.replace('$', "x");
+        for sql in [
+            format!("SELECT id FROM t WHERE {}", test.replace('$', text)),
+            format!("SELECT id FROM ({inner}) WHERE {outer}"),
+            format!("SELECT id FROM (SELECT * FROM ({inner} LIMIT 9)) WHERE {outer}"),
+            format!("WITH c AS ({inner} UNION ALL {inner}) SELECT id FROM c WHERE {outer}"),
+        ] {
+            assert_eq!(ours.run(&sql).unwrap(), theirs.run(&sql).unwrap(), "{sql}");
+        }
+    }
+}
