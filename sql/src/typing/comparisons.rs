@@ -124,14 +124,14 @@ impl Typer<'_, '_> {
             self.compare_as_text(left, bound);
         }
         let [low, high] = bounds;
-        let is_unknown = left.is_column() && matches!(left.ty, Ty::Unknown);
-        if !is_unknown
+        let has_unknown = [left, low, high].iter().any(|it| matches!(it.ty, Ty::Unknown));
+        if !(left.is_column() && has_unknown)
             || needs_conversion(low, left) == needs_conversion(high, left)
             || bounds.iter().any(|it| it.ty.is_decimal())
         {
             return self.compare(left, bounds);
         }
-        // Converted for one bound, the column would lose its affinity for the other.
+        // Converted for one bound, a value of unknown type would lose its affinity for the other.
         let edits = self.edits.len();
         self.compare_each(left, &[high]);
         let [again, upper] = [left, high].map(|it| self.edits.text_of(it.span));

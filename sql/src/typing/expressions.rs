@@ -303,7 +303,12 @@ impl Typer<'_, '_> {
         Ok((self.one_of(&results), Form::Other))
     }
 
-    fn cast(&mut self, id: ExprId, operand: ExprId, ty: Option<usize>) -> Result<(Ty, Form), Error> {
+    fn cast(
+        &mut self,
+        id: ExprId,
+        operand: ExprId,
+        ty: Option<usize>,
+    ) -> Result<(Ty, Form), Error> {
         let value = self.expression(operand)?;
         let name = ty.map(|it| self.tree.name(it).to_ascii_uppercase()).unwrap_or_default();
         if name == text_type_name(TextType::Decimal) {

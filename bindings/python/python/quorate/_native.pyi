@@ -104,11 +104,7 @@ class DatabaseBase:
         *,
         freshness: Freshness | int | None = None,
     ) -> Result:
-        """Runs one SQL statement as a transaction of its own, and returns all its rows.
-
-        ``parameters`` is a sequence for ``?``, or a mapping for ``:name``. A statement that writes
-        is retried after a conflict. For several statements use ``tx.sql`` or ``quorate.dbapi``.
-        ``freshness`` is as for ``transaction``."""
+        """The native part of ``Database.sql``."""
 
 def result_columns(rows: _Rows, names: Sequence[str], types: Sequence[str | None]) -> Columns: ...
 def plain_column(rows: _Rows, at: int) -> Columns | None: ...
