@@ -263,12 +263,10 @@ fn a_temporary_column_keeps_its_affinity_between_text_and_a_date() {
     ask(s, "INSERT INTO x VALUES (5), (10)");
     assert_eq!(ask(s, "SELECT n FROM x, e WHERE n BETWEEN low AND day"), "10");
     assert_eq!(ask(s, "SELECT n FROM x, e WHERE n NOT BETWEEN low AND day"), "5");
-    // Beside a numeric column the text is the number 9, which is not above 10.
-    assert_eq!(ask(s, "SELECT n FROM x, e WHERE low BETWEEN n AND day"), "5");
-    assert_eq!(
-        ask(s, "SELECT low FROM e WHERE low BETWEEN (SELECT n FROM x WHERE n = 10) AND day"),
-        ""
-    );
+    // Beside a numeric column the text is the number 10. As text it would be below '5'.
+    ask(s, "UPDATE e SET low = '10'");
+    assert_eq!(ask(s, "SELECT n FROM x, e WHERE n = 5 AND low BETWEEN n AND day"), "5");
+    assert_eq!(ask(s, "SELECT low FROM e WHERE low BETWEEN (SELECT n FROM x) AND day"), "10");
 }
 
 #[test]
