@@ -51,6 +51,22 @@ enum Fit {
 }
 
 impl Core {
+    /// The end of the part of this log that is known to equal the leader's.
+    pub fn verified(&self) -> EntryIndex {
+        self.following.verified
+    }
+
+    /// Whether the leader has told this follower of entries that have not arrived.
+    pub fn lacks_entries(&self) -> bool {
+        let following = &self.following;
+        following.leader_commit.max(following.leader_durable) > following.verified
+    }
+
+    /// The newest entry that is known to be committed, even if it has not arrived.
+    pub fn known_commit(&self) -> EntryIndex {
+        self.commit.max(self.following.leader_commit)
+    }
+
     pub(super) fn on_append(
         &mut self,
         from: Identity,
@@ -73,7 +89,7 @@ impl Core {
         }
         // A question does not say how much the leader has.
         if durable.0 > 0 {
-            self.bound_by_leader(commit.max(durable));
+            self.bound_by_leader(commit.max(durable), &entries);
         }
         if let Some(at) = self.contradiction((previous, previous_term), &entries, commit) {
             out.push(Output::Contradicted { by: from, at });

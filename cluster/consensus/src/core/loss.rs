@@ -30,7 +30,7 @@ use quorate_planted::plant;
 use super::{Campaign, Core, State};
 use crate::output::{Input, Output};
 use crate::plausible::NUMBER_MAX;
-use crate::types::{Config, EntryIndex, Identity, LogEnd, NodeId, Term};
+use crate::types::{Body, Config, Entry, EntryIndex, Identity, LogEnd, NodeId, Term};
 
 /// A member's account of its state, for a node whose disk was restored from a copy.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -154,6 +154,7 @@ impl Core {
             self.become_follower(term, out);
         }
         self.may_have_had(bound);
+        self.has_forgotten = true;
         // It may have cast this vote already. That matters once its votes are no longer qualified.
         self.hard.vote.get_or_insert(self.identity);
         self.stage_hard();
@@ -166,9 +167,21 @@ impl Core {
     }
 
     /// Rule 2. `vouched` is the greater of the leader's commit and its stored entries.
-    pub(super) fn bound_by_leader(&mut self, vouched: EntryIndex) {
+    pub(super) fn bound_by_leader(&mut self, vouched: EntryIndex, entries: &[Entry]) {
         plant!(self.settings, BoundByOwnLog, vouched = self.log.last().0);
-        self.bound = self.bound.min(Some((self.term(), vouched)));
+        let end = Some((self.term(), vouched));
+        // A winner at the arbiter begins a term without a vote, so no report need have shown that
+        // term. It must not use the same win again before it has all that the leader has.
+        if self.has_forgotten && self.bound.is_some() && self.meets_arbiter(entries) {
+            self.has_forgotten = false;
+            self.bound = end;
+        }
+        self.bound = self.bound.min(end);
+    }
+
+    fn meets_arbiter(&self, entries: &[Entry]) -> bool {
+        let has_one = |it: &Entry| matches!(&it.body, Body::Config(new) if new.arbiter.is_some());
+        self.config().arbiter.is_some() || entries.iter().any(has_one)
     }
 
     pub(super) fn end_bound_if_stored(&mut self) {
@@ -176,6 +189,7 @@ impl Core {
         let stored = (self.log.term_at(self.durable).unwrap_or_default(), self.durable);
         if stored >= bound && self.is_term_durable() {
             (self.bound, self.reported) = (None, None);
+            self.has_forgotten = false;
         }
     }
 

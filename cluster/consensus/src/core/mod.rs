@@ -73,6 +73,8 @@ pub struct Core {
     bound: Option<LogEnd>,
     /// See [`Core::keep_newest`]. It ends with the bound.
     reported: Option<Report>,
+    /// The bound is that of a restored disk, and no leader of a pair has confirmed it yet.
+    has_forgotten: bool,
     connected: BTreeSet<Identity>,
     /// Caches [`Core::connected_quorum`], which drivers ask after every input.
     has_connected_quorum: bool,
@@ -205,6 +207,7 @@ impl Core {
             following: Following::default(),
             bound: None,
             reported: None,
+            has_forgotten: false,
             connected: BTreeSet::new(),
             has_connected_quorum: false,
             excused: BTreeSet::new(),

@@ -1,8 +1,8 @@
 //! Nodes that are restarted: they keep their promises, or are known to have forgotten them.
 
 use quorate_consensus::{
-    Config, Core, EntryIndex, HardState, Identity, Input, Member, Message, MessageBody, Output,
-    Report, Settings, Start, Term,
+    Arbitration, Body, Config, Core, Entry, EntryIndex, HardState, Identity, Input, Member,
+    Message, MessageBody, Output, Report, Settings, Start, Term,
 };
 
 use super::{append, is_clean, kill, leader_with_old_entry, led_by_first, noop, refusal};
@@ -173,6 +173,40 @@ fn a_restored_node_that_accepts_the_loss_does_not_vote_twice() {
     core.step(0, Input::Receive { from: id(1), message: Message { term, body } }, &mut out);
     let Some(Output::Send { message, .. }) = out.last() else { panic!("{out:?}") };
     assert_eq!(message.body, MessageBody::VoteAnswer { granted: false });
+}
+
+#[test]
+fn a_restored_winner_does_not_use_its_win_again_while_it_lacks_entries() {
+    let pair = Config::new(members(&[1, 1])).unwrap();
+    let mut core = Core::new(Settings::default(), id(0), Start::genesis(pair.clone()), 0);
+    let give = |core: &mut Core, input| {
+        let mut out = Vec::new();
+        core.step(0, input, &mut out);
+        for output in out {
+            if let Output::Persist { sequence, .. } = output {
+                core.step(0, Input::Persisted { sequence }, &mut Vec::new());
+            }
+        }
+    };
+    // The copy is from term 1. The node won later, and led term 2 by itself.
+    give(&mut core, Input::Forgot { bound: (Term(1), EntryIndex::UNKNOWN), term: Term(1) });
+    let round = Arbitration { register: 7, generation: (Term(1), EntryIndex(1)), winner: None };
+    let armed = Body::Config(Config { arbiter: Some(Box::new(round)), ..pair });
+    let entries = vec![
+        Entry { index: EntryIndex(1), term: Term(1), body: armed },
+        Entry { index: EntryIndex(2), term: Term(2), body: Body::Noop },
+    ];
+    let body = MessageBody::Append {
+        previous: EntryIndex(0),
+        previous_term: Term(0),
+        entries,
+        commit: EntryIndex(0),
+        durable: EntryIndex(9),
+        round: 0,
+    };
+    give(&mut core, Input::Receive { from: id(1), message: Message { term: Term(3), body } });
+    assert_eq!(core.durable(), EntryIndex(2));
+    assert!(!core.has_won(&Arbitration { winner: Some(id(0)), ..round }));
 }
 
 #[test]
