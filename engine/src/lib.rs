@@ -115,4 +115,4 @@ pub use transaction::{Editor, SearchProgress};
 pub use workers::{
     Attachment, Checked, Handover, Life, NamedCommit, Owner, WorkerInfo, Workers, memory_layout,
 };
-pub use write_set::{MAX_WRITE_SET_BYTES, Submission, WriteSet, effort_us};
+pub use write_set::{Effect, MAX_WRITE_SET_BYTES, Submission, WriteSet, effort_us};

@@ -47,8 +47,8 @@ use quorate_planted::plant;
 use thiserror::Error;
 
 pub use backup::{
-    Backup, BackupError, BackupInfo, RestoreError, backup, backup_giving_way, backup_of_tap,
-    backup_since,
+    Backup, BackupError, BackupInfo, Increment, RestoreError, backup, backup_giving_way,
+    backup_of_tap, backup_since,
 };
 pub use checkpoint::{load_pieces, pieces_of};
 pub use keys::{BEFORE_RECOVERY, change_key, check_key, stored_schema};

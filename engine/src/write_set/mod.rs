@@ -32,6 +32,7 @@ mod changes;
 mod counter;
 mod decode;
 mod draft;
+mod effects;
 mod effort;
 mod emptying;
 pub(crate) mod kept;
@@ -58,6 +59,7 @@ pub(crate) use changes::{
 };
 pub(crate) use counter::{AUTOID_MAX, Counter, RESERVED_MAX};
 pub(crate) use draft::{Draft, stamp};
+pub use effects::Effect;
 pub(crate) use effort::changed_records;
 pub use effort::effort_us;
 pub(crate) use listed::{Listed, Rekeyed, listed_weight};

@@ -43,11 +43,13 @@ pub(super) enum Kind {
     Key = 5,
     /// A sealed part of the plain backup.
     Sealed = 6,
+    /// A log index of a cluster that is no transaction, and the write set of its calls, if any.
+    Item = 7,
 }
 
 impl Kind {
     fn of(number: u32) -> Option<Kind> {
-        [Kind::Head, Kind::Piece, Kind::WriteSet, Kind::End, Kind::Key, Kind::Sealed]
+        [Kind::Head, Kind::Piece, Kind::WriteSet, Kind::End, Kind::Key, Kind::Sealed, Kind::Item]
             .into_iter()
             .find(|kind| *kind as u32 == number)
     }

@@ -210,20 +210,26 @@ impl<'r> Backup<'r> {
     /// whether the increment belongs to the same history.
     fn apply(mut self, applier: &Applier, wanted: Index) -> Result<(), RestoreError> {
         let is_tight = MemoryBudget::is_tight();
-        while let Some((index, write_set)) = self.next_write_set()? {
+        while let Some((kind, index, write_set)) = self.next_write_set()? {
             let applied = applier.applied();
             if index > wanted {
                 return Ok(());
             }
             let refused = |error| RestoreError::WriteSet { index, error };
-            if index <= applied {
+            if index <= applied && kind == Kind::Item {
+                // It has no id. The state hash at the end shows whether the history is the same.
+            } else if index <= applied {
                 let id = WriteSet::peek_id(write_set).map_err(refused)?;
                 // The newest transaction cannot have been forgotten yet.
                 if !applier.committed_at(id, index).unwrap_or(index < applied) {
                     return Err(RestoreError::OtherHistory { index });
                 }
             } else if index == applied.next() {
-                applier.apply(index, write_set).map_err(refused)?;
+                let writes = Some(write_set).filter(|bytes| !bytes.is_empty());
+                match kind {
+                    Kind::Item => applier.apply_batch(index, writes, &[]).map_err(refused)?,
+                    _ => applier.apply(index, write_set).map_err(refused)?,
+                }
                 if is_tight || index.0 % PUBLISH_EVERY == 0 {
                     applier.publish();
                 }
@@ -239,12 +245,12 @@ impl<'r> Backup<'r> {
     }
 
     /// The next write set of an increment; `None` after the last.
-    fn next_write_set(&mut self) -> Result<Option<(Index, &[u8])>, RestoreError> {
+    fn next_write_set(&mut self) -> Result<Option<Step<'_>>, RestoreError> {
         let offset = self.frames.offset();
         match self.frames.next()? {
-            (Kind::WriteSet, body) => match body.split_first_chunk() {
+            (kind @ (Kind::WriteSet | Kind::Item), body) => match body.split_first_chunk() {
                 Some((index, write_set)) => {
-                    Ok(Some((Index(u64::from_le_bytes(*index)), write_set)))
+                    Ok(Some((kind, Index(u64::from_le_bytes(*index)), write_set)))
                 }
                 None => Err(misplaced(offset)),
             },
@@ -270,8 +276,10 @@ impl<'r> Backup<'r> {
         }
         let dictionary = self.dictionary.clone();
         let mut next = None;
-        while let Some((index, write_set)) = self.next_write_set()? {
-            let read = if Some(index) == info.since {
+        while let Some((kind, index, write_set)) = self.next_write_set()? {
+            let read = if kind == Kind::Item && write_set.is_empty() {
+                Ok(())
+            } else if Some(index) == info.since {
                 // This write set is only there for its id, and may hold nothing else.
                 WriteSet::peek_id(write_set).map(drop)
             } else {
@@ -287,6 +295,9 @@ impl<'r> Backup<'r> {
         if is_all { Ok(info) } else { Err(misplaced(self.frames.offset())) }
     }
 }
+
+/// One log index of an increment: the kind of its frame, the index, and the write set.
+type Step<'a> = (Kind, Index, &'a [u8]);
 
 fn misplaced(offset: u64) -> RestoreError {
     RestoreError::Damaged { offset, why: "a frame is missing or out of order" }

@@ -22,6 +22,9 @@
 //! a transaction, and one that an older program made of a database directly after restoring it.
 //! Their history is checked at their end, by comparing the restored state hash with the original's.
 //!
+//! A cluster's log also has indexes that are no transactions: calls of procedures, and news of
+//! members and leases. Its increments have *items* for them, without ids.
+//!
 //! This module knows the contents of a backup and their order. It must never know where the backup
 //! is kept, nor hold more than one frame of it in memory.
 
@@ -40,7 +43,7 @@ use thiserror::Error;
 use crate::DurableError;
 
 pub use load::Backup;
-pub use save::{backup, backup_giving_way, backup_of_tap, backup_since};
+pub use save::{Increment, backup, backup_giving_way, backup_of_tap, backup_since};
 
 /// A description of a backup.
 #[derive(Clone, Debug, PartialEq, Eq)]

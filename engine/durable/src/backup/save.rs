@@ -1,5 +1,6 @@
 //! Making backups, while commits go on.
 
+use std::fmt;
 use std::io::{self, BufWriter, Write};
 
 use quorate_engine::{Database, Index, Tap, Tapped, WriteSet};
@@ -145,15 +146,66 @@ pub fn backup_since(
     Ok(info)
 }
 
+/// Writes an increment from the log of a cluster's node. Each log index must be put, in order.
+pub struct Increment<W: Write> {
+    frames: FrameWriter<BufWriter<W>>,
+    info: BackupInfo,
+}
+
+impl<W: Write> Increment<W> {
+    /// Begins the increment from `since` up to the present state of `database`.
+    pub fn begin(database: &Database, since: Index, to: W) -> Result<Self, BackupError> {
+        let image = database.applier().image_stream();
+        let info = BackupInfo {
+            name: database.name().to_owned(),
+            since: Some(since),
+            index: image.index(),
+            state_hash: image.state_hash(),
+        };
+        Ok(Self { frames: begin(image.dictionary(), &info, to)?, info })
+    }
+
+    /// Adds a transaction.
+    pub fn put_transaction(&mut self, index: Index, write_set: &[u8]) -> io::Result<()> {
+        put_write_set(&mut self.frames, index, write_set)
+    }
+
+    /// Adds any other item, with the writes of its calls.
+    pub fn put_item(&mut self, index: Index, write_set: Option<&[u8]>) -> io::Result<()> {
+        put_indexed(&mut self.frames, Kind::Item, index, write_set.unwrap_or_default())
+    }
+
+    /// Ends and flushes the increment.
+    pub fn finish(self) -> io::Result<BackupInfo> {
+        self.frames.finish()?;
+        Ok(self.info)
+    }
+}
+
+impl<W: Write> fmt::Debug for Increment<W> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Increment").field("info", &self.info).finish_non_exhaustive()
+    }
+}
+
 fn put_write_set<W: Write>(
     frames: &mut FrameWriter<W>,
+    index: Index,
+    write_set: &[u8],
+) -> io::Result<()> {
+    put_indexed(frames, Kind::WriteSet, index, write_set)
+}
+
+fn put_indexed<W: Write>(
+    frames: &mut FrameWriter<W>,
+    kind: Kind,
     index: Index,
     write_set: &[u8],
 ) -> io::Result<()> {
     let mut body = Writer::with_capacity(8 + write_set.len());
     body.u64(index.0);
     body.raw(write_set);
-    frames.put(Kind::WriteSet, body.as_slice())
+    frames.put(kind, body.as_slice())
 }
 
 /// Writes the id of a transaction that is no longer in the log, if the id is still known.
