@@ -195,6 +195,8 @@ pub use quorate_cluster::{
 
 // For the crates that are built on this one.
 #[doc(hidden)]
+pub use quorate_cluster::{Commit, NodeLog, NodeLogError};
+#[doc(hidden)]
 pub use quorate_cluster::{ConnectionSlot, OwnerSlots, SlotError, SlotRequest, SlotTable, Welcome};
 #[doc(hidden)]
 pub use quorate_cluster::{LOCK_SERVICE, LeaderLock, LockError, LockHolder, LockStatus};

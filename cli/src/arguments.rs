@@ -336,7 +336,9 @@ mod tests {
             for argument in command.get_arguments() {
                 let Some(name) = argument.get_long() else { continue };
                 // A variable must not turn the backup of a folder into that of a cluster.
-                let is_chosen = matches!((command.get_name(), name), ("save", "node" | "attach"));
+                // Nor may the one that is set for `restore --to` shorten a backup.
+                let is_chosen =
+                    matches!((command.get_name(), name), ("save", "node" | "attach" | "to"));
                 // Nor may one decide who gets or loses which rights, or force a refused change.
                 let is_right = ["role", "classes", "user", "force"].contains(&name);
                 // Nor change the code that a build generates.

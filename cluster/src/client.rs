@@ -23,7 +23,11 @@ use crate::address::Address;
 use crate::admin::{AdminAnswer, AdminError, AdminRequest};
 use crate::credentials::Credentials;
 use crate::error::{ParamsError, RejectReason};
-use crate::position::NodePosition;
+use crate::position::{NodePosition, Survey};
+use crate::wire::WANTS_NO_WAIT;
+
+mod survey;
+
 use crate::rights::Revoked;
 use crate::secret::{Calling, Secrets};
 use crate::tls::{Tls, TlsError, TlsParams, Who};
@@ -33,6 +37,7 @@ use crate::wire::{
     FrameWriter, HANDSHAKE_BYTES_MAX, Incoming, Kind, PAYLOAD_BYTES_MAX, READS_ROLES, Stamp,
     decode_admin_answer, decode_reject, encode_admin_request, encode_proofs,
 };
+pub(crate) use survey::survey;
 
 /// The size of one read, bytes.
 const READ_BYTES: usize = 16 << 10;
@@ -406,6 +411,14 @@ impl AdminClient {
         let answer = self.decoded(decode_admin_answer(&payload))?;
         self.broken = false;
         Ok(answer)
+    }
+
+    /// Asks all these nodes at once how far their data reaches, before `recover`. Each gets `limit`
+    /// for each step.
+    #[doc(hidden)]
+    pub fn survey(nodes: Vec<(NodeId, String)>, limit: Duration, of: &Credentials) -> Survey {
+        let of = of.clone();
+        survey(nodes, 3 * limit, move |addr| Self::dial(addr, limit, &of, WANTS_NO_WAIT))
     }
 
     /// How far the node's data reaches; `None` if it does not say.

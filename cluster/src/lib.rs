@@ -46,7 +46,7 @@ pub use quorate_replica::{replica, storage, wire};
 use quorate_replica::{
     address, admin, client_id, codec, counters, epoch, error, event, expiry, fresh, health,
     leader_locks, limits, phase, position, problem_kind, problems, procedure, reason, rights,
-    shortfall, status, text, wall_clock,
+    shortfall, slow, status, text, wall_clock,
 };
 
 pub use address::NetworkType;
@@ -68,6 +68,8 @@ pub use database::by_name::SettingError;
 pub use database::{
     Cluster, Connection, Database, ListenerHandle, OpenError, Options, StoppedNode,
 };
+#[doc(hidden)]
+pub use database::{Commit, NodeLog, NodeLogError};
 #[doc(hidden)]
 pub use database::{LeaderLock, LockError, LockStatus};
 pub use epoch::Epoch;

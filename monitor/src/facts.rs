@@ -79,6 +79,7 @@ impl Facts {
             _ if matches!(health.storage, StorageState::Stuck { .. }) => {
                 ("storage", "it cannot write to its disk")
             }
+            _ if health.is_stalled => ("stalled", "its commits make no progress"),
             _ if lacks_quorum && health.certificates.iter().any(Expiry::has_expired) => {
                 ("no_quorum", "its certificate has expired, and too few nodes are reachable")
             }

@@ -22,8 +22,9 @@ pub enum Error {
     },
     /// The node may not take part with this data directory, however often it is started.
     #[error(
-        "this node was removed from the cluster, and its id cannot be reused. Its data directory \
-         is unchanged. To add it as a new node, start it with a new data directory and set `join`"
+        "this node was removed from the cluster, or replaced after a recovery, and its id cannot \
+         be reused. Its data directory is unchanged. To add it as a new node, start it with a new \
+         data directory and set `join`"
     )]
     Removed,
     /// The start was cancelled.

@@ -23,7 +23,7 @@ const REPLICA: Layers = &[
     // The types that all layers share.
     &["client_id", "counters", "epoch", "limits", "logging", "phase", "planted"],
     &["reason", "text", "wall_clock"],
-    &["expiry", "problem_kind", "shortfall"],
+    &["expiry", "problem_kind", "shortfall", "slow"],
     &["address", "event", "fresh", "health", "rights"],
     &["procedure"],
     &["error"],

@@ -1,6 +1,7 @@
 //! `quorate backup`: of a running cluster, and the subcommands save, verify, inspect and restore.
 
 mod cluster;
+mod node_log;
 pub(crate) mod options;
 
 use std::error::Error;
@@ -9,8 +10,8 @@ use std::path::{Path, PathBuf};
 
 use quorate::doctor::{self, DoctorError};
 use quorate::{
-    Backup, BackupInfo, Database, DatabaseParams, Dictionary, Index, Key, NewFile, Options,
-    RestoreError, StoppedNode,
+    Backup, BackupInfo, Database, DatabaseParams, Dictionary, Index, Key, NewFile, NodeLog,
+    Options, RestoreError, StoppedNode,
 };
 
 pub(crate) use self::cluster::of_cluster;
@@ -25,8 +26,8 @@ pub(crate) fn run(options: &ActionOptions) -> u8 {
     // Memory is taken as it is used; this is only the limit.
     let params = DatabaseParams::default().with_segment_size_bytes(options.memory << 30);
     let done = match &options.action {
-        Action::Save { folder: Some(folder), file, since, key, .. } => {
-            save(folder, file, since.map(Index), key, params)
+        Action::Save { folder: Some(folder), file, since, to, key, .. } => {
+            save(folder, file, (since.map(Index), to.map(Index)), key, params)
         }
         Action::Save { folder: None, file, attach, cluster, key, .. } => {
             let (file, attach, node) = (file.clone(), attach.clone(), cluster.clone());
@@ -41,7 +42,7 @@ pub(crate) fn run(options: &ActionOptions) -> u8 {
             return of_cluster(&options);
         }
         Action::Verify { files, keys } => verify(files, keys, params),
-        Action::Inspect { file, key } => inspect(file, key),
+        Action::Inspect { file, key } => inspect(file, key, params),
         Action::Restore { files, into, to, keys } => {
             restore(files, keys, into, to.map(Index), params)
         }
@@ -52,6 +53,11 @@ pub(crate) fn run(options: &ActionOptions) -> u8 {
 /// Whether `--attach`, `--node` or its environment variable names a running database.
 pub(crate) fn has_node(options: &BackupOptions) -> bool {
     options.attach.is_some() || options.node.named().is_some()
+}
+
+fn is_of_node(folder: &Path) -> bool {
+    !folder.join("log/schema").exists()
+        && matches!(doctor::examine(folder), Err(DoctorError::OtherKind))
 }
 
 /// Reads a database alone, or a contradicted node. The folder of any other node may lack commits,
@@ -65,7 +71,7 @@ fn read_folder(
         return Err(format!("there is no database in {}", folder.display()).into());
     }
     let schema = folder.join("log/schema");
-    if !schema.exists() && matches!(doctor::examine(folder), Err(DoctorError::OtherKind)) {
+    if is_of_node(folder) {
         let node = match key {
             Some(key) => StoppedNode::read_contradicted_with_key(folder, params, key)?,
             None => StoppedNode::read_contradicted(folder, params)?,
@@ -81,11 +87,20 @@ fn read_folder(
 fn save(
     folder: &Path,
     file: &Path,
-    since: Option<Index>,
+    (since, last): (Option<Index>, Option<Index>),
     key: &KeyFile,
     params: DatabaseParams,
 ) -> Done {
-    let database = read_folder(folder, key.read()?.as_ref(), params)?;
+    let key = key.read()?;
+    if since.or(last).is_some() && is_of_node(folder) {
+        return node_log::save(NodeLog::open(folder, params, key.as_ref()), file, since, last);
+    }
+    if last.is_some() {
+        let why = "--to needs the data directory of a cluster node. For a standalone database, \
+                   save an increment with --since, and pass --to to `quorate backup restore`";
+        return Err(format!("no backup was written: {why}").into());
+    }
+    let database = read_folder(folder, key.as_ref(), params)?;
     let mut to = NewFile::create(file).map_err(|error| at(file, &error))?;
     let saved = match since {
         None => database.backup(&mut to),
@@ -106,7 +121,10 @@ fn verify(files: &[PathBuf], keys: &Keys, params: DatabaseParams) -> Done {
     Ok(format!("{}\nit is whole", told(&info)))
 }
 
-fn inspect(file: &Path, key: &KeyFile) -> Done {
+fn inspect(file: &Path, key: &KeyFile, params: DatabaseParams) -> Done {
+    if file.is_dir() && is_of_node(file) {
+        return node_log::list(file, key.read()?.as_ref(), params);
+    }
     let backup = read_one(file, key.read()?.as_ref(), &key.replaced())?;
     key.expect_used_by(&backup)?;
     Ok(format!("{}\n\n{}", told(backup.info()), backup.dictionary().to_declared_ddl().trim_end()))

@@ -76,6 +76,10 @@ pub(crate) enum Action {
         /// backup ended
         #[arg(long, value_name = "INDEX", env = "QUORATE_SINCE", conflicts_with_all = RUNNING)]
         since: Option<u64>,
+        /// From the data directory of a stopped node: end the backup with this log index, which
+        /// `quorate backup inspect FOLDER` helps to find
+        #[arg(long, value_name = "INDEX", conflicts_with_all = RUNNING)]
+        to: Option<u64>,
         /// Back up a running database that the current user shares on this machine
         #[arg(long, value_name = "NAME", conflicts_with = "node")]
         attach: Option<String>,
@@ -92,9 +96,9 @@ pub(crate) enum Action {
         #[command(flatten)]
         keys: Keys,
     },
-    /// Show the header and the schema of a backup
+    /// Show the header and the schema of a backup, or the commits in a stopped node's log
     Inspect {
-        /// The backup file
+        /// The backup file, or the node's data directory
         file: PathBuf,
         #[command(flatten)]
         key: KeyFile,

@@ -1,13 +1,16 @@
 //! `quorate recover`: a cluster formed again from a survivor.
 
 use std::io::{self, BufRead as _};
-use std::thread;
+use std::time::Duration;
 
 use clap::builder::BoolishValueParser;
-use quorate::{AdminAnswer, AdminError, AdminRequest, ClusterStatus, NodePosition, Recovery};
+use quorate::{
+    AdminAnswer, AdminClient, AdminError, AdminRequest, ClusterStatus, NodeId, NodePosition,
+    Recovery,
+};
 use serde::Serialize;
 
-use super::{Failure, Reach, ask_leader, ask_status, choice, dial, forced, to_json};
+use super::{Failure, Reach, ask_leader, ask_status, choice, credentials, dial, forced, to_json};
 use crate::{SUCCESS, output};
 
 /// The word that the user must type, too long to be typed by accident.
@@ -68,12 +71,13 @@ fn run(options: &RecoverOptions) -> Result<String, Failure> {
         return Err(Failure { error: error.to_owned(), may_still_happen: false });
     }
     let status = ask_status(&mut dial(&options.from, &options.reach)?)?;
-    check_others(options, &status)?;
+    let silent = check_others(options, &status)?;
     if status.arbiter().is_some_and(|arbiter| arbiter.trouble.is_some()) {
         output::note(WITHOUT_ARBITER);
     }
     if !options.yes {
         output::note(&warning(&status, &options.from));
+        silent.iter().for_each(|node| output::note(&format!("Node {node} did not answer.")));
         confirm()?;
         check_others(options, &status)?; // a node may have returned meanwhile
     }
@@ -91,23 +95,24 @@ fn run(options: &RecoverOptions) -> Result<String, Failure> {
     Ok(if options.reach.json { to_json(&Done::from(recovery)) } else { told(&recovery) })
 }
 
-/// The survivor checks the nodes that it reaches, but this machine may reach others.
-fn check_others(options: &RecoverOptions, status: &ClusterStatus) -> Result<(), Failure> {
+/// The survivor checks the nodes that it reaches, but this machine may reach others. Returns the
+/// nodes that did not answer.
+fn check_others(options: &RecoverOptions, status: &ClusterStatus) -> Result<Vec<NodeId>, Failure> {
     // With a quorum the survivor refuses for that reason.
-    if options.force || status.quorum {
-        return Ok(());
+    if options.force || status.quorum && status.leader.is_some() {
+        return Ok(Vec::new());
     }
     let reach = &Reach { timeout: options.reach.timeout.min(ASK_SECONDS), ..options.reach.clone() };
-    let ask = |addr: &str| dial(addr, reach).ok()?.position();
-    let others: Vec<NodePosition> = thread::scope(|scope| {
-        let others = status.members.iter().filter(|it| it.info.node_id != status.node_id);
-        let asked: Vec<_> = others.map(|it| scope.spawn(move || ask(&it.info.addr))).collect();
-        asked.into_iter().filter_map(|asked| asked.join().ok()?).collect()
-    });
-    let own = ask(&options.from).unwrap_or_else(|| NodePosition::from(status));
-    match own.objection(&others).filter(|_| own.cluster_id != 0 && !own.has_quorum) {
+    let credentials =
+        credentials(reach).map_err(|error| Failure { error, may_still_happen: false })?;
+    let others = status.members.iter().filter(|it| it.info.node_id != status.node_id);
+    let others = others.map(|it| (it.info.node_id, it.info.addr.clone())).collect();
+    let survey = AdminClient::survey(others, Duration::from_secs(reach.timeout), &credentials);
+    let own = dial(&options.from, reach).ok().and_then(|mut client| client.position());
+    let own = own.unwrap_or_else(|| NodePosition::from(status));
+    match survey.objection(&own).filter(|_| own.cluster_id != 0 && !own.has_quorum) {
         Some(objection) => Err(refusal(&objection.message().to_string())),
-        None => Ok(()),
+        None => Ok(survey.silent(&own)),
     }
 }
 
@@ -148,7 +153,8 @@ fn confirm() -> Result<(), Failure> {
 fn told(recovery: &Recovery) -> String {
     format!(
         "the cluster was formed again: epoch {}, from index {}; new transactions follow \
-         index {}\nmay be lost: {}\nnodes of the old epoch: start them again as they are",
+         index {}\nmay be lost: {}\nnodes of the old epoch: start them again as they are. Each \
+         rejoins if it can reach this node, or stops if it was removed, revoked or replaced",
         recovery.epoch, recovery.survivor_index.0, recovery.index.0, recovery.may_be_lost
     )
 }

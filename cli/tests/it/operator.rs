@@ -5,7 +5,6 @@
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpListener;
 use std::process::Stdio;
-use std::thread;
 
 use quorate::{ClusterParams, Database, OpenError, Options, Value as Data};
 use quorate_kit::cluster::{Cluster, Node, params};
@@ -333,14 +332,12 @@ fn nodes_are_added_changed_and_removed_and_leadership_is_moved() {
     assert_eq!((code, &failure["may_still_happen"]), (Some(1), &false.into()), "{failure}");
 }
 
-/// No node dials a removed one, and the node with the lowest id dials none: it is never told.
+/// No node dials a removed one, and the node with the lowest id dials no link. It has to inquire.
 #[test]
-fn a_node_that_was_removed_while_it_was_away_is_not_recovered_into_a_second_cluster() {
+fn a_node_that_was_removed_while_it_was_away_finds_out() {
     let (folder, addresses) = (tempfile::tempdir().expect("a folder"), free_addresses(3));
-    let canceller = quorate::Canceller::default();
     let open_first = || {
-        let mut params = params(&addresses, &[1, 1, 1], 0).with_connect(60_000, 50);
-        params.canceller = Some(canceller.clone());
+        let params = params(&addresses, &[1, 1, 1], 0).with_connect(60_000, 50);
         let options = Options::from(params).durable(quorate::Durability::sync(folder.path()));
         Node::open("test", DDL, options)
     };
@@ -348,21 +345,13 @@ fn a_node_that_was_removed_while_it_was_away_is_not_recovered_into_a_second_clus
     let mut nodes = side_by_side(0..3, |id| open(id).expect("it opens"));
     insert(&nodes[0].db);
     nodes.remove(0).kill();
-    thread::scope(|scope| {
-        let ask = |node: usize| run(&["status", "--node", &addresses[node]]).1;
-        eventually("it is removed", || {
-            run(&["member", "--node", &addresses[1], "remove", "0"]);
-            [1, 2].into_iter().all(|node| !ask(node).contains(&addresses[0]))
-        });
-        scope.spawn(open_first);
-        eventually("it answers", || ask(0).contains("NO QUORUM"));
-        let (said, (code, _, stderr)) =
-            (ask(0), run(&["recover", "--from", &addresses[0], "--yes"]));
-        canceller.cancel();
-        let said = said.split_whitespace().collect::<Vec<_>>().join(" ");
-        assert!(said.contains("`quorate status` there whether this node was removed"), "{said}");
-        assert!(code == Some(1) && stderr.contains("node 0 was removed"), "{stderr}");
+    let ask = |node: usize| run(&["status", "--node", &addresses[node]]).1;
+    eventually("it is removed", || {
+        run(&["member", "--node", &addresses[1], "remove", "0"]);
+        [1, 2].into_iter().all(|node| !ask(node).contains(&addresses[0]))
     });
+    let refusal = open_first().map(drop).expect_err("it is no member").to_string();
+    assert!(refusal.contains("removed"), "{refusal}");
 }
 
 /// The others dial node 0 through a relay. Without that it has no link, but can still ask them.

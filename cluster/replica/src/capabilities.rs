@@ -57,6 +57,9 @@ pub const READS_GUEST_CHANGES: u64 = 1 << 12;
 /// In a guest's hello: the guest wants only a backup. In the welcome: the node sends one.
 pub const WANTS_BACKUP: u64 = 1 << 13;
 
+/// In an admin hello: a node that is still reading its data shall say so, not let the caller wait.
+pub const WANTS_NO_WAIT: u64 = 1 << 19;
+
 /// Capability: the application reads the claims of blank nodes, and how fit a node is to lead. A
 /// peer without it is sent a plain standing, and no fitness.
 pub const READS_CLAIMS: u64 = 1 << 15;
@@ -132,6 +135,8 @@ pub const READS_TENTATIVE_CLAIMS: u64 = 1 << 62;
 ///
 /// - As a node, the application serves guests without [`READS_KEY_SUFFIXES`] under any index.
 /// - It reads strict schema changes (`Dictionary::is_strict`) in the log.
+/// - As a leader it gives receipts for requests, and as a member it reports how slow it is.
+/// - It makes inquiries of absent nodes, and reads that a node is starting.
 pub const LEVEL_0_4: u64 = 1 << 33;
 
 /// The capabilities that this application has as a node and as an operator.

@@ -462,6 +462,9 @@ pub enum RejectReason {
         /// The limit.
         limit: u32,
     },
+    /// The node is running, and has not finished reading its data directory.
+    #[error("the node is starting, and still reading its data")]
+    Starting,
 }
 
 impl RejectReason {
@@ -507,7 +510,7 @@ impl RejectReason {
             Self::TooManyConnections { limit } => {
                 format!("the limit of {limit} admin connections is reached")
             }
-            Self::ShuttingDown => self.to_string(),
+            Self::ShuttingDown | Self::Starting => self.to_string(),
         }
     }
 
@@ -535,6 +538,7 @@ impl RejectReason {
             RejectReason::NoTls
             | RejectReason::DuplicateNode
             | RejectReason::ShuttingDown
+            | RejectReason::Starting
             | RejectReason::TooManyConnections { .. } => false,
         }
     }
@@ -645,10 +649,10 @@ pub enum ClusterError {
     /// The other working nodes would be no quorum after this node has detached.
     #[error("this node stays a member, because {0}. Bring that node back or remove it first")]
     WouldLoseQuorum(Shortfall),
-    /// An operator took the node out of the cluster.
+    /// An operator took the node out of the cluster, or replaced it after `recover`.
     #[error(
-        "this node was removed from the cluster. Its data can still be read. To rejoin, add it \
-         again with a new id"
+        "this node was removed from the cluster, or replaced after a recovery. Its data can still \
+         be read. To rejoin, add it again with a new id"
     )]
     Removed,
     /// The cluster's data does not fit this application's schema.

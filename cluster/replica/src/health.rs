@@ -11,6 +11,7 @@ use quorate_engine::{Index, Remedy, Statistics, WorkerInfo};
 use crate::expiry::Expiry;
 use crate::phase::Phase;
 use crate::problem_kind::ProblemKind;
+use crate::slow::Slow;
 
 /// The health of one node, as it reports it. Counts begin when its database is opened.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -95,6 +96,12 @@ pub struct NodeHealth {
     /// If it leads: the connected nodes that acknowledge none of its log entries.
     #[doc(hidden)]
     pub stalled: Vec<NodeId>,
+    /// Its own requests, entries or commits make no progress, so it is not `ready`.
+    #[doc(hidden)]
+    pub is_stalled: bool,
+    /// The ways in which it is slow. Those that delay commits are [problems](Self::problems).
+    #[doc(hidden)]
+    pub slow: Vec<Slow>,
     /// How many SQL statements it runs for clients. Only `quorate serve` runs any.
     #[doc(hidden)]
     pub statements: u32,
@@ -316,6 +323,8 @@ impl NodeHealth {
             workers: worker_list.len() as u32,
             worker_list,
             stalled: Vec::new(),
+            is_stalled: false,
+            slow: Vec::new(),
             statements: 0,
             statement_list: Vec::new(),
         }

@@ -41,6 +41,7 @@ pub mod reason;
 pub mod replica;
 pub mod rights;
 pub mod shortfall;
+pub mod slow;
 pub mod status;
 pub mod storage;
 pub mod text;

@@ -73,6 +73,26 @@ pub enum ReplicaBug {
     HeartbeatsAreProgress,
     /// A follower does not report that the bytes of a long entry are arriving.
     SlowEntryIsStall,
+    /// A leader does not report that the bytes of a long request are arriving.
+    SlowRequestIsStall,
+    /// A follower is ready although its requests do not reach the leader.
+    StuckRequestIsHealthy,
+    /// A follower is ready although the leader's entries do not reach it.
+    MissingEntriesAreHealthy,
+    /// A leader is ready although no quorum stores its entries.
+    StuckLeaderIsHealthy,
+    /// A stalled follower asks for no other leader.
+    StalledNodeKeepsLeader,
+    /// A node that is behind calls its data current.
+    LagNotCounted,
+    /// The leader of a stalled pair claims without a probe, and the follower never does.
+    SickNodeClaims,
+    /// A slow leader does not hand over.
+    SlowLeaderStays,
+    /// A slow leader hands over to a node that is as slow.
+    HandoverToEqual,
+    /// Leaders hand over for slowness however recently one has.
+    HandoverNotPaced,
     /// A node claims although its certificate is revoked.
     RevokedNodeClaims,
     /// A node that is about to be revoked keeps its vote.

@@ -36,6 +36,32 @@ pub struct NodePosition {
     pub log_end: Option<LogEnd>,
 }
 
+/// What the other nodes said when they were asked for their positions.
+#[derive(Clone, Debug, Default)]
+pub struct Survey {
+    /// Of those that answered.
+    pub positions: Vec<NodePosition>,
+    /// The nodes that are still reading their data.
+    pub starting: Vec<NodeId>,
+}
+
+impl Survey {
+    /// What speaks against continuing the cluster from `own`.
+    pub fn objection(&self, own: &NodePosition) -> Option<Objection> {
+        let starting = self.starting.iter().min().map(|&peer| Objection::Starting { peer });
+        own.objection(&self.positions).or(starting)
+    }
+
+    /// The nodes of that position's list that gave no answer.
+    pub fn silent(&self, own: &NodePosition) -> Vec<NodeId> {
+        let has_answered = |node: &NodeId| {
+            let mut answered = self.positions.iter().map(|position| position.node);
+            *node == own.node || answered.any(|it| it == *node) || self.starting.contains(node)
+        };
+        own.listed.iter().copied().filter(|node| !has_answered(node)).collect()
+    }
+}
+
 /// Why one node's data must not replace that of the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -62,6 +88,11 @@ pub enum Objection {
         after: Index,
         /// The last of them, if that is known.
         newest: Option<Index>,
+    },
+    /// Another node is running, and cannot say yet how far its data reaches.
+    Starting {
+        /// That node.
+        peer: NodeId,
     },
 }
 
@@ -135,6 +166,11 @@ impl Objection {
                 newest.map(|newest| format!(", up to {newest}")).unwrap_or_default()
             ))
             .advise(format!("Use `recover` on node {peer} instead")),
+            Self::Starting { peer } => Message::new(format!(
+                "node {peer} is starting and still reading its data, so recovery could lose its \
+                 commits"
+            ))
+            .advise("Wait until it has started"),
         }
     }
 }
@@ -180,6 +216,17 @@ mod tests {
         assert_eq!(own.objection(&others), Some(newest));
         others[0].has_quorum = true;
         assert_eq!(own.objection(&others), Some(Objection::Quorum { peer: NodeId(1), after }));
+        others[0].listed.remove(0);
+        let removed = Objection::Removed { node: NodeId(0), peer: NodeId(1) };
+        assert_eq!(own.objection(&others), Some(removed));
+    }
+
+    #[test]
+    fn a_node_that_is_starting_objects_and_one_without_an_answer_is_named() {
+        let own = at(0, (2, 9), 40, 42);
+        let survey = Survey { positions: Vec::new(), starting: vec![NodeId(2)] };
+        assert_eq!(survey.objection(&own), Some(Objection::Starting { peer: NodeId(2) }));
+        assert_eq!(survey.silent(&own), [NodeId(1)]);
     }
 
     #[test]

@@ -38,6 +38,8 @@ pub enum ProblemKind {
     Alone,
     /// A node of a pair cannot use its arbiter, and would stop if the other node failed.
     Arbiter,
+    /// Commits are waiting for a slow disk, a starved process or a distant leader.
+    Slow,
 }
 
 impl ProblemKind {
@@ -61,6 +63,7 @@ impl ProblemKind {
             Self::Backup => "backup",
             Self::Alone => "alone",
             Self::Arbiter => "arbiter",
+            Self::Slow => "slow",
         }
     }
 }

@@ -93,6 +93,10 @@ impl NodeHealth {
         found.extend(
             self.warnings.iter().map(|it| (it.kind, format!("{subject} {}", printable(&it.text)))),
         );
+        for slow in self.slow.iter().filter(|slow| slow.delays_commits) {
+            let text = format!("{subject} {slow}, which delays commits. {}", slow.cause.advice());
+            found.push((ProblemKind::Slow, text));
+        }
         found
     }
 }

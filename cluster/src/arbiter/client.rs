@@ -21,6 +21,7 @@ use super::wire::{self, Answer, PAYLOAD_BYTES_MAX, RECORD_BYTES_MAX, Request, Ve
 use crate::address::{Address, NetworkType};
 use crate::expiry::Expiry;
 use crate::params::Checked;
+use crate::replica::Probe;
 use crate::rights::Revoked;
 use crate::secret::{Calling, Secrets};
 use crate::tls::{Tls, TlsError, Who};
@@ -110,6 +111,22 @@ impl ArbiterClient {
         self.trust.lock().expiry =
             shown.map(|it| Expiry::new(false, it.info.begins_unix_s, it.info.ends_unix_s));
         answer
+    }
+
+    /// Sends large packets to the arbiter and back. Blocks for 8 s at most.
+    pub(crate) fn probe(&mut self) -> Probe {
+        // An old connection may be dead without a sign, which would look like lost packets.
+        self.link = None;
+        let Ok(mut link) = self.connect() else { return Probe::Failed };
+        let ping = wire::frame(Kind::Ping, &[0; wire::PROBE_BYTES]);
+        match link.call(ping, step_deadline()) {
+            Ok((Kind::Ping, _)) => {
+                self.link = Some(link);
+                Probe::Passed
+            }
+            Err(error) if error.kind() == ErrorKind::TimedOut => Probe::Failed,
+            Ok(_) | Err(_) => Probe::Unsupported,
+        }
     }
 
     fn ask(&mut self, request: &[u8], is_swap: bool) -> Answer {
@@ -247,7 +264,7 @@ impl Link {
         let mut scratch = [0; PAYLOAD_BYTES_MAX];
         loop {
             self.stream.write(&mut unsent)?;
-            let frame = self.incoming.next_frame(PAYLOAD_BYTES_MAX);
+            let frame = self.incoming.next_frame(wire::PROBE_BYTES);
             if let Some((header, payload)) = frame.map_err(|_| ErrorKind::InvalidData)? {
                 return Ok((header.kind, payload.to_vec()));
             }

@@ -72,7 +72,8 @@ impl Connection {
     }
 
     pub(super) fn next_frame(&mut self) -> io::Result<Option<(Kind, Vec<u8>)>> {
-        let frame = self.incoming.next_frame(PAYLOAD_BYTES_MAX).map_err(|error| {
+        let limit = if self.is_admitted() { wire::PROBE_BYTES } else { PAYLOAD_BYTES_MAX };
+        let frame = self.incoming.next_frame(limit).map_err(|error| {
             io::Error::other(format!(
                 "invalid frame ({error}). Check that both sides use TLS or neither does"
             ))

@@ -182,6 +182,9 @@ impl EventLoop {
             while let Some((kind, payload)) = self.connection(token).next_frame()? {
                 match self.connection(token).state {
                     State::Idle if kind == Kind::AdminRequest => self.request(token, &payload)?,
+                    State::Idle if kind == Kind::Ping => {
+                        self.connection(token).send(kind, &payload)
+                    }
                     State::AwaitHello | State::AwaitProof(_) => {
                         self.greet(token, kind, &payload)?
                     }

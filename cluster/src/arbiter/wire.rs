@@ -10,6 +10,9 @@
 //!                                   <-----   answer
 //! ```
 //!
+//! In place of a request a node may send a *probe*, a long ping that comes back as it is. Arbiters
+//! before 0.4 hang up instead.
+//!
 //! No node speaks that version, so a node that is dialled by mistake refuses it and is not harmed.
 
 use quorate_schema::bytes::{Malformed, Reader, Writer};
@@ -23,6 +26,9 @@ pub(super) const RECORD_BYTES_MAX: usize = crate::tie_breaker::Arbiter::BYTES_MA
 
 /// The longest payload: a swap has two records.
 pub(super) const PAYLOAD_BYTES_MAX: usize = 1_024;
+
+/// The length of a probe, which fills even a jumbo frame.
+pub(super) const PROBE_BYTES: usize = 10_000;
 
 /// The longest cause of a refused swap. A character takes up to four bytes.
 const CAUSE_CHARS_MAX: usize = 250;

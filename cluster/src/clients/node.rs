@@ -31,7 +31,7 @@ pub(crate) trait Node: Send + Sync {
     fn progress(&self) -> u64;
 
     /// Fills the slot with its present standing, unless it has ended.
-    fn standing(&self, slot: Arc<Slot<Standing>>);
+    fn standing(&self, slot: Arc<Slot<Dated>>);
 
     /// Fills the slot once everything that was committed before now is visible, unless it has
     /// ended. A current read also asks for a lease.
@@ -78,4 +78,11 @@ pub(crate) trait Reservations {
 
     /// Submits a commit with a reserved id. The slot gets the answer.
     fn submit(&self, submission: Submission, options: CommitOptions, slot: Arc<CommitSlot>);
+}
+
+/// A node's standing, and for how long its data has lacked commits that it knows of.
+#[derive(Debug, Default)]
+pub(crate) struct Dated {
+    pub(crate) standing: Standing,
+    pub(crate) lag_ms: u64,
 }

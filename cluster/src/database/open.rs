@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use quorate_consensus::NodeId;
-use quorate_durable::{Backup, Durability, DurableError, LogWriter, RestoreError};
+use quorate_durable::{Backup, Durability, DurableError, FileWatch, LogWriter, RestoreError};
 use quorate_engine::message::{Advice, Worded, Wording, in_rust};
 use quorate_engine::{Applier, DatabaseParams, Index};
 use quorate_schema::Dictionary;
@@ -34,6 +34,7 @@ use crate::runtime::{self, Birth, Kept, Runtime};
 use crate::status::{WaitingFor, list};
 use crate::storage::{Past, Storage};
 use crate::sweeper::{Order, Sweeper, Sweeping};
+use crate::transport::Doorman;
 
 /// How a database is opened. `Options::default()` is a standalone database.
 #[derive(Clone, Debug, Default)]
@@ -438,7 +439,8 @@ impl Opening<'_> {
         let ClusterParams { node_id, nodes, progress, .. } = checked.params();
         let _under_way = progress.as_ref().map(|it| it.begin(name, NodeId(*node_id)));
         let watch = DiskWatch::default();
-        let (storage, files) = durability.map(|it| disk::open(it, &watch)).transpose()?.unzip();
+        let opened = durability.map(|it| open_disk(it, &watch, checked, birth));
+        let (storage, files) = opened.transpose()?.unzip();
         let inspector =
             durability.zip(files).map(|(it, files)| Arc::new(Inspector::new(it, files)));
         let past = storage.as_ref().map_or(Past::None, Storage::past);
@@ -454,6 +456,7 @@ impl Opening<'_> {
         }
         let bound = runtime::bind(checked, params.max_connections, birth);
         let (transport, shared) = bound.map_err(|source| cannot_bind(checked, source))?;
+        let doorman = Doorman::start(|_| Some(transport)).map_err(no_thread)?;
         let key = durability.and_then(|it| it.key.clone());
         shared.is_encrypted.store(key.is_some(), Ordering::Relaxed);
         let (path, copy) = (Arc::clone(&shared), Arc::new(dictionary.clone()));
@@ -472,9 +475,8 @@ impl Opening<'_> {
                 Some(Kept { storage, inspector, stored, watch })
             }
         };
-        let made = Runtime::new(checked, transport, shared.clone(), applier, copy, birth, disk);
-        let starting = |source| OpenError::Io { doing: "starting the delivery thread", source };
-        let mut runtime = made.map_err(starting)?;
+        let made = Runtime::new(checked, doorman, shared.clone(), applier, copy, birth, disk);
+        let mut runtime = made.map_err(no_thread)?;
         let (procedures, services) = runtime.handlers();
         super::leader_lock::serve_as_node(&services, &shared);
         if let Some(dictionary) = of_backup {
@@ -503,6 +505,21 @@ impl Opening<'_> {
             sharing: None,
         })
     }
+}
+
+/// The node's port answers meanwhile, if that takes long.
+fn open_disk(
+    durability: &Durability,
+    watch: &DiskWatch,
+    checked: &Checked,
+    birth: Birth,
+) -> Result<(Storage, FileWatch), DurableError> {
+    let _doorman = runtime::answer_early(checked, birth);
+    disk::open(durability, watch)
+}
+
+fn no_thread(source: io::Error) -> OpenError {
+    OpenError::Io { doing: "starting a thread of the node", source }
 }
 
 fn draw_birth() -> Result<Birth, OpenError> {

@@ -127,7 +127,7 @@ impl StoppedNode {
     }
 }
 
-fn open_untouched(folder: &Path, key: Option<&Key>) -> Result<Storage, OpenError> {
+pub(super) fn open_untouched(folder: &Path, key: Option<&Key>) -> Result<Storage, OpenError> {
     // Opening would create a missing folder.
     if !folder.join(LOG).is_dir() {
         return Err(DurableError::of_folder(folder, LOG)(io::ErrorKind::NotFound.into()).into());

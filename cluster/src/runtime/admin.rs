@@ -18,7 +18,7 @@ use crate::address::Address;
 use crate::admin::{AdminAnswer, AdminError, AdminRequest};
 use crate::error::ReloadError;
 use crate::params::Checked;
-use crate::position::NodePosition;
+use crate::position::Survey;
 use crate::replica::Input;
 use crate::rights::{AUDIT, Caller, UserRole};
 use crate::slot::Slot;
@@ -123,10 +123,10 @@ impl Runtime {
         now: Ticks,
         token: u64,
         request: AdminRequest,
-        positions: Vec<NodePosition>,
+        survey: Survey,
     ) {
         if self.admin_requests.waiting.contains_key(&token) {
-            self.replica.note_positions(positions);
+            self.replica.note_survey(survey);
             self.pass_on(now, token, request);
         }
     }

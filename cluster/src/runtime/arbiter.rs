@@ -19,7 +19,7 @@ use crate::expiry::Expiry;
 use crate::health::Warning;
 use crate::params::Checked;
 use crate::problem_kind::ProblemKind;
-use crate::replica::{ArbiterAnswer, ArbiterRequest, Input};
+use crate::replica::{ArbiterAnswer, ArbiterRequest, Input, Probe};
 use crate::tie_breaker::{Arbiter, TieBreaker};
 use crate::wall_clock::unix_ms;
 
@@ -91,15 +91,20 @@ impl Runtime {
         match self.asker.start(&self.shared) {
             Ok(requests) => drop(requests.send(request)), // the thread lives as long as the sender
             Err(error) => {
-                self.shared
-                    .tell(Command::Arbiter(token, Err(format!("cannot start a thread: {error}"))));
+                let content = Err(format!("cannot start a thread: {error}"));
+                self.shared.tell(Command::Arbiter(token, content, None));
             }
         }
     }
 
-    pub(super) fn arbiter_answer(&mut self, token: u64, content: Result<Vec<u8>, String>) -> Input {
+    pub(super) fn arbiter_answer(
+        &mut self,
+        token: u64,
+        content: Result<Vec<u8>, String>,
+        probe: Option<Probe>,
+    ) -> Input {
         let (unix_ms, random) = (unix_ms(), self.next_random());
-        Input::Arbiter(ArbiterAnswer { token, content, unix_ms, random })
+        Input::Arbiter(ArbiterAnswer { token, content, probe, unix_ms, random })
     }
 
     pub(super) fn set_arbiter(&mut self, arbiter: Option<Arbiter>) -> Result<(), ReloadError> {
@@ -127,7 +132,11 @@ impl Runtime {
 }
 
 fn serve(mut way: Way, requests: &Receiver<ArbiterRequest>, shared: &Weak<Shared>) {
-    for ArbiterRequest { token, cluster_id, swap } in requests {
+    for ArbiterRequest { token, cluster_id, swap, is_probe } in requests {
+        let probe = is_probe.then(|| match &mut way {
+            Way::Server(client) => client.probe(),
+            Way::Program(_) => Probe::Unsupported,
+        });
         let swap = swap.as_ref().map(|(expected, new)| (&expected[..], &new[..]));
         let content = match &mut way {
             Way::Server(client) => client.exchange(cluster_id, swap),
@@ -135,7 +144,7 @@ fn serve(mut way: Way, requests: &Receiver<ArbiterRequest>, shared: &Weak<Shared
                 .unwrap_or_else(|_| Err("the tie-breaker panicked".to_owned())),
         };
         let Some(shared) = shared.upgrade() else { return };
-        shared.tell(Command::Arbiter(token, content));
+        shared.tell(Command::Arbiter(token, content, probe));
     }
 }
 

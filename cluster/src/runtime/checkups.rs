@@ -45,6 +45,7 @@ const OVERDUE: &str = "a write or fsync is overdue";
 pub(super) struct Checkups {
     pub(super) latency: Latency,
     pub(super) noted: super::warnings::Noted,
+    pub(super) slowness: super::slowness::Noted,
     opened_unix_ms: u64,
     /// Gets the status of each round, until `open` returns.
     progress: Option<Progress>,
@@ -75,6 +76,7 @@ struct Patient {
     health: Option<NodeHealth>,
     index: Option<Index>,
     round_trip: Option<Duration>,
+    slow_trips: super::slowness::SlowTrips,
     /// The time of the oldest question without an answer, or of the loss of the link.
     silent_since: Option<Ticks>,
     lag: Option<u64>,
@@ -160,6 +162,19 @@ impl Checkups {
         }
     }
 
+    pub(super) fn health_of(&self, node: NodeId) -> Option<&NodeHealth> {
+        self.nodes.get(&node)?.health.as_ref()
+    }
+
+    pub(super) fn round_trip(&self, node: NodeId) -> Option<Duration> {
+        self.nodes.get(&node)?.round_trip
+    }
+
+    /// The round trip to a node that is distant.
+    pub(super) fn distance_ms(&self, node: NodeId) -> Option<u32> {
+        self.nodes.get(&node)?.slow_trips.distance_ms()
+    }
+
     /// Fills in all that the rounds have shown of a member.
     pub(super) fn describe(&self, member: &mut ClusterMember, now: Ticks) {
         let Some(patient) = self.nodes.get(&member.info.node_id) else { return };
@@ -182,6 +197,7 @@ impl Runtime {
         self.compare_clocks();
         self.report_progress();
         self.note_long_messages();
+        self.look_at_slowness();
         self.checkups.note_certificates(self.own, self.certificates());
         self.note_arbiters_certificate();
         self.look_at_own_certificate();
@@ -268,6 +284,7 @@ impl Runtime {
         }
         let patient = self.checkups.nodes.entry(node).or_default();
         (patient.index, patient.round_trip) = (Some(health.index), Some(round_trip));
+        patient.slow_trips.note(round_trip);
         (patient.health, patient.silent_since) = (Some(*health), None);
     }
 
@@ -309,11 +326,13 @@ impl Runtime {
         health.misplaced_at = self.checkups.misplaced_at.lock().clone();
         health.unreachable = members.filter(|one| !one.connected).map(|one| one.node).collect();
         health.stalled = self.replica.stalled_followers();
+        health.is_stalled = self.replica.is_stalled();
+        health.slow = self.slowness(status);
         health.hindrance = status.leader.and_then(|leader| {
             if leader == self.own {
                 return self.runner.hindrance(leader);
             }
-            let health = self.checkups.nodes.get(&leader)?.health.as_ref()?;
+            let health = self.checkups.health_of(leader)?;
             health.hindrance.clone().filter(|it| it.node == leader)
         });
         self.with_warnings(health)

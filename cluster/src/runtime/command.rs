@@ -9,16 +9,16 @@ use super::admin::AdminReply;
 use crate::admin::{AdminAnswer, AdminRequest};
 use crate::calls::{Reply, ServiceRequest};
 use crate::client_id::ClientId;
+use crate::clients::Dated;
 use crate::error::{ClusterError, ReloadError};
 use crate::fresh::Freshness;
 use crate::params::Checked;
-use crate::position::NodePosition;
+use crate::position::Survey;
 use crate::procedure::{CallRequest, RanBatch};
-use crate::replica::{ChangeRequest, Prepared, Progress, Submitted, Worked};
+use crate::replica::{ChangeRequest, Prepared, Probe, Progress, Submitted, Worked};
 use crate::slot::{CommitSlot, FreshSlot, OutcomeSlot, Slot};
 use crate::status::ClusterStatus;
 use crate::tie_breaker::Arbiter;
-use crate::wire::guest::Standing;
 
 /// A command, with the slot for the answer if a thread waits for one.
 #[derive(Debug)]
@@ -55,11 +55,11 @@ pub(super) enum Command {
     /// A client or an operator asks for the status of the cluster.
     Status(Arc<Slot<Option<ClusterStatus>>>),
     /// The thread of a guest asks for this node's standing.
-    Standing(Arc<Slot<Standing>>),
+    Standing(Arc<Slot<Dated>>),
     /// An operator's request.
     Admin(AdminRequest, AdminReply),
     /// The other nodes have answered before the `recover` with this token.
-    Recover(u64, AdminRequest, Vec<NodePosition>),
+    Recover(u64, AdminRequest, Survey),
     /// A thread has carried out the request with this token.
     AdminDone(u64, AdminAnswer),
     /// Asks the leader to take a node's vote; the answer is false if the cluster cannot do that.
@@ -69,7 +69,7 @@ pub(super) enum Command {
     /// The program gives the node another arbiter, or none.
     SetArbiter(Option<Arbiter>, Arc<Slot<Result<(), ReloadError>>>),
     /// The arbiter's register after the request with this token, or why that is not known.
-    Arbiter(u64, Result<Vec<u8>, String>),
+    Arbiter(u64, Result<Vec<u8>, String>, Option<Probe>),
     /// Everything that the replica gave to be stored is on disk, up to this sequence.
     Persisted { sequence: u64 },
     /// The newest memory of the replica is on disk, and does not make the node suspect.

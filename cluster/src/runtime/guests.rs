@@ -11,6 +11,7 @@ use tracing::warn;
 
 use super::Runtime;
 use crate::calls::Services;
+use crate::clients::Dated;
 use crate::clients::serving::{Arrival, Presence, Server};
 use crate::health::GuestInfo;
 use crate::params::ClusterParams;
@@ -28,6 +29,9 @@ const OPERATOR_PLACES: usize = 4;
 
 /// The most backups at a time; each has a thread.
 const BACKUPS_MAX: u32 = 16;
+
+/// A guest reports data of this age as a problem, ms.
+const LONG_LAG_MS: u64 = 3_000;
 
 /// The visits of a node. Dropping it ends them.
 #[derive(Debug)]
@@ -132,7 +136,7 @@ impl Runtime {
             number: self.guests.count,
             queue_bytes: self.guests.queue_bytes,
             cluster_id: self.replica.core().map(|_| self.stamp.0),
-            standing: self.standing(),
+            standing: self.first_standing(),
         };
         match self.guest_server().map(|server| server.add_guest(arrival)) {
             Ok(presence) => {
@@ -180,8 +184,17 @@ impl Runtime {
         Ok(self.guests.server.insert(server))
     }
 
+    /// An admission has no time that could be set back, so it names a long lag as trouble.
+    fn first_standing(&self) -> Standing {
+        let Dated { mut standing, lag_ms } = self.standing();
+        if standing.trouble.is_none() && lag_ms >= LONG_LAG_MS {
+            standing.trouble = Some(format!("node {} is {} s behind", self.own, lag_ms / 1_000));
+        }
+        standing
+    }
+
     /// This node's standing, as it is reported to a guest.
-    pub(super) fn standing(&self) -> Standing {
+    pub(super) fn standing(&self) -> Dated {
         let status = self.replica.status();
         let trouble = (!status.ready || !status.quorum).then(|| {
             // The advice is for the node's operator, not for its guests.
@@ -193,6 +206,7 @@ impl Runtime {
             format!("node {} {state}{waits}{reasons}", self.own)
         });
         let addresses = self.nodes.iter().flatten().map(|node| node.addr.clone()).collect();
-        Standing { index: self.applier.database().visible_index(), trouble, addresses }
+        let index = self.applier.database().visible_index();
+        Dated { standing: Standing { index, trouble, addresses }, lag_ms: self.replica.lag_ms() }
     }
 }

@@ -56,6 +56,13 @@ impl Runtime {
                     self.set_aside_before(epoch);
                     Input::NewerEpoch { node, epoch }
                 }
+                LinkEvent::Moved(peer) => {
+                    // A machine that was replaced may run again at its old address.
+                    if self.replica.core().is_some_and(|core| core.config().contains(peer)) {
+                        self.transport().dial_other_address(peer.node);
+                    }
+                    continue;
+                }
                 LinkEvent::Duplicate { node } => {
                     self.event(ClusterEvent::DuplicateNode(node));
                     continue;
@@ -180,7 +187,7 @@ impl Runtime {
             Command::Demote(node, slot) => return slot.fill(self.replica.demote(node)),
             Command::Reload(checked, slot) => return slot.fill(self.reload(&checked)),
             Command::SetArbiter(arbiter, slot) => return slot.fill(self.set_arbiter(arbiter)),
-            Command::Arbiter(token, content) => self.arbiter_answer(token, content),
+            Command::Arbiter(token, content, probe) => self.arbiter_answer(token, content, probe),
             #[cfg(test)]
             Command::Panic => panic!("planted"),
             Command::Status(slot) => return slot.fill(Some(self.status())),

@@ -48,6 +48,7 @@ mod revocations;
 mod schema_change;
 mod settings;
 mod shared;
+mod slowness;
 mod start;
 mod status;
 mod status_log;
@@ -93,7 +94,7 @@ use wakeups::linger::Linger;
 use wakeups::loop_loan::Lone;
 
 pub(crate) use schema_change::unavailable;
-pub(crate) use settings::bind;
+pub(crate) use settings::{answer_early, bind};
 pub(crate) use shared::Shared;
 pub(crate) use start::{Birth, Kept};
 

@@ -3,18 +3,17 @@
 //! Each question has a connection of its own, as an operator's has. So it also reaches nodes that
 //! have no link to this one, such as those that have removed it.
 
-use std::sync::{Arc, mpsc};
-use std::time::{Duration, Instant};
+use std::sync::Arc;
+use std::time::Duration;
 
-use quorate_consensus::Ticks;
+use quorate_consensus::{NodeId, Ticks};
 use quorate_forks::Thread;
 
 use super::Runtime;
 use super::command::Command;
 use crate::admin::{AdminError, AdminRequest};
-use crate::client::AdminClient;
-use crate::params::Checked;
-use crate::position::NodePosition;
+use crate::client::{AdminClient, survey};
+use crate::wire::WANTS_NO_WAIT;
 
 /// How long a node that is thought to be lost has for showing that it is not, ms.
 const ASK_MS: Ticks = 2_000;
@@ -26,34 +25,34 @@ impl Runtime {
         token: u64,
         request: AdminRequest,
     ) -> Result<(), AdminError> {
-        let checked = self.asker.credentials();
+        let checked = self.asker.credentials().clone();
         let limit = Duration::from_millis(ASK_MS.min(checked.params().stop_limit_ms / 4));
-        let (deadline, (sender, answers)) = (Instant::now() + limit, mpsc::channel());
-        for other in self.nodes.iter().flatten().filter(|other| other.node_id != self.own) {
-            let (addr, checked, sender) = (other.addr.clone(), checked.clone(), sender.clone());
-            spawn(move || drop(sender.send(ask(&addr, limit, &checked))))?;
-        }
-        drop(sender);
+        let dial = move |addr: &str| {
+            let credentials = (checked.tls().cloned(), checked.secrets());
+            AdminClient::dial_with(addr, limit, credentials, WANTS_NO_WAIT)
+        };
+        let nodes = self.addresses_of_others();
         let shared = Arc::downgrade(&self.shared);
-        // The lookup of a name has no time limit, so the threads are not joined.
-        spawn(move || {
-            let next = || answers.recv_timeout(deadline.saturating_duration_since(Instant::now()));
-            let positions = std::iter::from_fn(|| next().ok()).flatten().collect();
+        let started = Thread::named("quorate-ask").spawn(move || {
+            let found = survey(nodes, limit, dial);
             if let Some(shared) = shared.upgrade() {
-                shared.tell(Command::Recover(token, request, positions));
+                shared.tell(Command::Recover(token, request, found));
             }
-        })
+        });
+        let failed =
+            |why| AdminError::Unsupported { what: format!("cannot start a thread: {why}") };
+        started.map(drop).map_err(failed)
     }
-}
 
-fn ask(addr: &str, limit: Duration, checked: &Checked) -> Option<NodePosition> {
-    let (tls, secrets) = (checked.tls().cloned(), checked.secrets());
-    AdminClient::dial_with(addr, limit, (tls, secrets), 0).ok()?.position()
-}
-
-fn spawn(work: impl FnOnce() + Send + 'static) -> Result<(), AdminError> {
-    let started = Thread::named("quorate-ask").spawn(work);
-    started
-        .map(drop)
-        .map_err(|why| AdminError::Unsupported { what: format!("cannot start a thread: {why}") })
+    /// After a move a node may run at the address of this node's settings.
+    fn addresses_of_others(&self) -> Vec<(NodeId, String)> {
+        let mut addresses = Vec::new();
+        for other in self.nodes.iter().flatten().filter(|other| other.node_id != self.own) {
+            let node = other.node_id;
+            addresses.push((node, other.addr.clone()));
+            let moved = self.transport.as_ref().and_then(|it| it.other_address(node));
+            addresses.extend(moved.map(|address| (node, address.to_string())));
+        }
+        addresses
+    }
 }

@@ -10,11 +10,14 @@ use tracing::warn;
 
 use super::Birth;
 use super::shared::{Limits, Shared};
+use crate::address::NetworkType;
 use crate::epoch::Epoch;
 use crate::params::{Checked, ClusterNodeParams, ClusterParams};
 use crate::replica::{ReplicaSettings, origin_of};
 use crate::storage::Past;
-use crate::transport::{SocketOptions, Told, Transport, TransportSettings, possible_keep_alive};
+use crate::transport::{
+    Doorman, SocketOptions, Told, Transport, TransportSettings, possible_keep_alive,
+};
 use crate::wire::Card;
 
 /// The largest payload of an entry, bytes: the greatest window and the greatest write set.
@@ -30,6 +33,33 @@ pub(crate) fn bind(
     max_connections: u32,
     birth: Birth,
 ) -> std::io::Result<(Transport, Arc<Shared>)> {
+    let params = checked.params();
+    let settings = transport_settings(checked, birth);
+    let origin = origin_of(settings.card.identity, birth.run);
+    if let Some(danger) = checked.danger() {
+        warn!(node = params.node_id, "opened with `insecure`: {danger}");
+    }
+    let (transport, waker) = Transport::bind(settings)?;
+    let share = u64::from(max_connections) * u64::from(params.conn_pool_factor);
+    let limits = Limits {
+        in_flight: u32::try_from(share.div_ceil(100)).unwrap_or(u32::MAX).max(1),
+        wait: Duration::from_millis(params.commit_limit_ms),
+    };
+    let shared = Shared::new(origin, waker, limits, checked.nodes());
+    shared.is_served.store(!params.has_program, Ordering::Relaxed);
+    Ok((transport, shared))
+}
+
+/// Answers at the node's port if its data directory takes long to open. The node itself binds only
+/// afterwards, when it knows its identity and that no other process has the directory.
+pub(crate) fn answer_early(checked: &Checked, birth: Birth) -> Option<Doorman> {
+    let settings = transport_settings(checked, birth);
+    let is_tcp_or_unix = checked.params().nw_type != NetworkType::Mpi;
+    let bind = move |is_slow: bool| Some(is_slow.then(|| Transport::bind(settings))?.ok()?.0);
+    is_tcp_or_unix.then(|| Doorman::start(bind).ok()).flatten()
+}
+
+fn transport_settings(checked: &Checked, birth: Birth) -> TransportSettings {
     let params = checked.params();
     let identity =
         Identity { node: NodeId(params.node_id), incarnation: Incarnation(birth.incarnation) };
@@ -50,7 +80,7 @@ pub(crate) fn bind(
         user_timeout: Duration::from_millis(silence_ms),
         told: Told::default(),
     };
-    let settings = TransportSettings {
+    TransportSettings {
         card,
         addresses: checked.addresses().to_vec(),
         listen: checked.listen().cloned(),
@@ -70,20 +100,7 @@ pub(crate) fn bind(
         compress_from_bytes: params.compression_from_bytes.map(size),
         traces_messages: params.debug_output,
         random: birth.random,
-    };
-    if let Some(danger) = checked.danger() {
-        warn!(node = params.node_id, "opened with `insecure`: {danger}");
     }
-    let (transport, waker) = Transport::bind(settings)?;
-    let share = u64::from(max_connections) * u64::from(params.conn_pool_factor);
-    let limits = Limits {
-        in_flight: u32::try_from(share.div_ceil(100)).unwrap_or(u32::MAX).max(1),
-        wait: Duration::from_millis(params.commit_limit_ms),
-    };
-    let origin = origin_of(identity, birth.run);
-    let shared = Shared::new(origin, waker, limits, checked.nodes());
-    shared.is_served.store(!params.has_program, Ordering::Relaxed);
-    Ok((transport, shared))
 }
 
 /// The silence after which a link counts as broken. It is long enough that a busy node is not taken

@@ -39,7 +39,7 @@ use crate::phase::Phase;
 use crate::procedure::Procedures;
 use crate::replica::{HeldBackup, Input, Replica, ReplicaSettings, Stored};
 use crate::storage::{Past, Storage};
-use crate::transport::Transport;
+use crate::transport::Doorman;
 
 /// How often a canceller is checked, ms.
 const CANCELLED_MS: Ticks = 20;
@@ -132,7 +132,7 @@ impl Runtime {
     /// Puts the parts together. No time passes for the node until the loop runs.
     pub(crate) fn new(
         checked: &Checked,
-        mut transport: Transport,
+        mut doorman: Doorman,
         shared: Arc<Shared>,
         applier: Applier,
         dictionary: Arc<Dictionary>,
@@ -150,6 +150,7 @@ impl Runtime {
         let mut replica = begin(settings, applier.clone(), dictionary, birth, (past, stored));
         replica.take_jobs(STEP_US);
         replica.set_arbiter(params.arbiter.is_some());
+        let mut transport = doorman.finish().expect("it was given the node's transport");
         transport.say_segment(applier.segment_size_bytes());
         Ok(Self {
             delivery: start_delivery(checked, &shared)?,
@@ -236,6 +237,7 @@ impl Runtime {
         // these are carried out before the first handshake.
         let answers = self.carry_out();
         self.answer(answers);
+        self.transport().admit_parked();
         while !canceller.is_some_and(Canceller::is_cancelled) {
             let at = deadline.at();
             let look = canceller.map_or(at, |_| at.min(self.now() + CANCELLED_MS));

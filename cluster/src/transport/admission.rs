@@ -3,19 +3,22 @@
 //! The dialled side judges a hello by the rules of the [module above](super); the dialler checks
 //! that it reached the node that it dialled. Nothing here reads or writes a socket.
 
+use std::cmp::Ordering;
+
 use mio::Token;
 use quorate_consensus::{Identity, NodeId};
 use tracing::{info, warn};
 
 use super::connection::Ended;
-use super::link::slot;
+use super::link::{Place, slot};
 use super::state::{Peer, Route, State};
 use super::{LinkEvent, Transport};
 use crate::error::RejectReason;
 use crate::tls::Who;
 use crate::wire::{
-    Card, FrameWriter, Hello, Kind, READS, READS_KEY_SUFFIXES, VERSION, VERSION_KEY_SUFFIXES,
-    VERSION_MIN, VERSION_SCHEMA_FEATURES, Welcome, encode_reject, reject_for, seen_from_here,
+    Card, FrameWriter, Hello, Kind, LEVEL_0_4, READS, READS_KEY_SUFFIXES, VERSION,
+    VERSION_KEY_SUFFIXES, VERSION_MIN, VERSION_SCHEMA_FEATURES, Welcome, encode_reject, reject_for,
+    seen_from_here,
 };
 
 impl Transport {
@@ -72,14 +75,37 @@ impl Transport {
         };
         match judged {
             Ok(version) => self.welcome(token, hello, version),
+            // An inquiry, which has nothing to learn here.
+            Err(told @ RejectReason::WrongDirection) if hello.reads & LEVEL_0_4 != 0 => {
+                self.refuse(token, told);
+            }
             Err(told) => {
+                let is_superseded = self.is_superseded(&hello.card, told);
                 if (node.0 as usize) < self.links.len() {
                     self.note_refusal(node, seen_from_here(told, hello));
                 } else if matches!(told, RejectReason::OtherCluster { .. }) {
                     self.foreign_call = Some((node, self.now));
                 }
-                self.refuse(token, told);
+                self.refuse(token, if is_superseded { RejectReason::Removed } else { told });
             }
+        }
+    }
+
+    /// Whether a caller of an older epoch has no place in this one: it was removed or revoked, or
+    /// another process has its id. It must stop, and not give up its data for a rejoin that fails.
+    fn is_superseded(&self, theirs: &Card, refusal: RejectReason) -> bool {
+        let ours = &self.settings.card;
+        let is_older = theirs.cluster_id == ours.cluster_id
+            && theirs.epoch.compare(ours.epoch) == Some(Ordering::Less);
+        let link = self.links.get(theirs.identity.node.0 as usize);
+        let is_gone = link.is_some_and(|link| {
+            let is_replaced = link.up && link.peer.is_some_and(|(_, nonce)| nonce != theirs.nonce);
+            is_replaced || link.place == Place::Removed
+        });
+        match refusal {
+            RejectReason::Revoked => is_older,
+            RejectReason::OtherEpoch { .. } => is_older && is_gone,
+            _ => false,
         }
     }
 
@@ -242,6 +268,11 @@ impl Transport {
 
     /// Handles a refusal by the dialled node.
     pub(super) fn refused(&mut self, token: Token, node: NodeId, reason: RejectReason) {
+        // A revoked node must not make this one give up its data, or stop.
+        if self.is_revoked_node(&self.connections[&token]) {
+            self.note_refusal(node, RejectReason::Revoked);
+            return self.end(token, &Ended::Refused(RejectReason::Revoked));
+        }
         match reason {
             RejectReason::OtherEpoch { epoch } | RejectReason::ForkedEpoch { epoch } => {
                 self.note_epoch(node, epoch);
@@ -251,7 +282,10 @@ impl Transport {
         let link = &mut self.links[node.0 as usize];
         if link.refusal != Some(reason) {
             link.refusal = Some(reason);
-            warn!(node = node.0, %reason, "refused by the other node");
+            match reason {
+                RejectReason::Starting => info!(node = node.0, %reason, "not connected yet"),
+                _ => warn!(node = node.0, %reason, "refused by the other node"),
+            }
             self.events.push_back(LinkEvent::Refused { node, reason, by_us: false });
         }
         self.end(token, &Ended::Refused(reason));

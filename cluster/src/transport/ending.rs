@@ -52,6 +52,9 @@ impl Transport {
 
     /// Closes a connection, and the link it belongs to.
     pub(super) fn end(&mut self, token: Token, ended: &Ended) {
+        if self.end_inquiry(token, ended) {
+            return;
+        }
         let Some(connection) = self.connections.get(&token) else { return };
         match connection.state.route() {
             Some(Route { node, .. }) => {
@@ -108,6 +111,9 @@ impl Transport {
         let interval_ms = self.settings.connect_interval_ms;
         let link = &mut self.links[node.0 as usize];
         let down = link.peer.filter(|_| link.up);
+        if !matches!(ended, Ended::Refused(_)) {
+            link.forget_start();
+        }
         if down.is_none() {
             let target = link.dialled.as_ref().map(ToString::to_string);
             link.failure = Some(Trouble::of_end(ended, target));

@@ -21,7 +21,7 @@ impl Transport {
         for (node, link) in (0..).map(NodeId).zip(&self.links) {
             link.assert_invariants(node);
             for channel in Channel::ALL {
-                self.assert_channel(link, Route { node, channel });
+                self.assert_channel(link, Route::of_link(node, channel));
             }
         }
         for (token, connection) in &self.connections {

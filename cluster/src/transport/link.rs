@@ -7,14 +7,13 @@
 //! One broken connection takes the whole link down, so the replica sees two states of a link
 //! instead of eight.
 
-use std::io;
-use std::sync::mpsc::{Receiver, TryRecvError, sync_channel};
+use std::task::Poll;
 
 use mio::Token;
 use quorate_consensus::{Identity, Ticks};
-use quorate_engine::released_texts::without_number;
-use quorate_forks::Thread;
 
+use super::inquiry::Inquiries;
+use super::lookup::{Lookup, RESOLVE_POLL_MS, Resolve};
 use super::nodes::Claim;
 use super::socket::{Target, resolve};
 use super::trouble::Trouble;
@@ -24,9 +23,6 @@ use crate::replica::{Channel, Provenance};
 
 /// The pause before the first attempt after a break, ms; it doubles up to the configured interval.
 const FIRST_PAUSE_MS: Ticks = 20;
-
-/// How often a pending name resolution is polled, ms.
-const RESOLVE_POLL_MS: Ticks = 10;
 
 /// The assumed throughput of a slow network, bytes per ms. It estimates how long sent bytes stay in
 /// flight.
@@ -89,10 +85,12 @@ pub(super) struct Link {
     /// When to dial next, if this side dials and no connection is there.
     pub(super) dial_at: Ticks,
     pause_ms: Ticks,
-    attempts: usize,
-    resolving: Option<Receiver<io::Result<Vec<Target>>>>,
+    lookup: Lookup,
+    /// The node has answered here and not at its `place`, so the next attempt goes here.
+    detour: Option<Address>,
+    pub(super) inquiries: Inquiries,
     /// Resolves an address. Tests replace it to make a name resolve differently over time.
-    pub(super) resolve: fn(&Address) -> io::Result<Vec<Target>>,
+    pub(super) resolve: Resolve,
 }
 
 /// The place of a channel in a link's arrays.
@@ -124,8 +122,9 @@ impl Link {
             claim: Claim::default(),
             dial_at: now,
             pause_ms: FIRST_PAUSE_MS,
-            attempts: 0,
-            resolving: None,
+            lookup: Lookup::default(),
+            detour: None,
+            inquiries: Inquiries::new(dials, now),
             resolve,
         }
     }
@@ -139,9 +138,20 @@ impl Link {
         self.place = place;
         self.refusal = None;
         self.failure = None;
-        self.resolving = None;
+        self.dial_anew(None, now);
+    }
+
+    /// Dials at once: at the node's place, or for one attempt at this address.
+    pub(super) fn dial_anew(&mut self, detour: Option<Address>, now: Ticks) {
+        self.detour = detour;
+        self.lookup.cancel();
         self.pause_ms = FIRST_PAUSE_MS;
         self.dial_at = now;
+    }
+
+    /// The node is not starting any more: it has finished that, or is gone.
+    pub(super) fn forget_start(&mut self) {
+        self.refusal.take_if(|reason| *reason == RejectReason::Starting);
     }
 
     /// When to dial next; `None` if nothing is to be dialled.
@@ -196,6 +206,9 @@ impl Link {
     /// Forgets the connections and plans the next attempt: soon after a break, with growing pauses
     /// after failures. The caller closes the connections returned.
     pub(super) fn reset(&mut self, now: Ticks, interval_ms: Ticks) -> [Option<Token>; CHANNELS] {
+        if self.up {
+            self.inquiries.put_off(now);
+        }
         self.open = [false; CHANNELS];
         self.up = false;
         self.peer = None;
@@ -207,50 +220,22 @@ impl Link {
         std::mem::take(&mut self.tokens)
     }
 
-    /// Where to dial now, if it is time to and the name is resolved. Names are resolved on a thread
-    /// of their own, since a name server may take its time.
+    /// Where to dial now, if it is time to and the name is resolved.
     pub(super) fn target(&mut self, now: Ticks) -> Option<Target> {
         if self.next_dial().is_none_or(|dial_at| now < dial_at) {
             return None;
         }
-        let Place::At(address) = &self.place else { return None };
-        if !matches!(address, Address::Name(..) | Address::Zoned(..)) {
-            return (self.resolve)(address).ok().and_then(|targets| targets.into_iter().next());
-        }
-        let Some(pending) = &self.resolving else {
-            let (sender, receiver) = sync_channel(1);
-            let (address, resolve) = (address.clone(), self.resolve);
-            let ask = move || {
-                let _ = sender.send(resolve(&address)); // the link may be gone
-            };
-            // Without a thread the sender is gone, which the next poll treats as a failure.
-            let _ = Thread::named("quorate-resolve").spawn(ask);
-            self.resolving = Some(receiver);
+        let Place::At(listed) = &self.place else { return None };
+        let address = self.detour.as_ref().unwrap_or(listed);
+        let Poll::Ready(found) = self.lookup.poll(address, self.resolve) else {
             self.dial_at = now + RESOLVE_POLL_MS;
             return None;
         };
-        let resolved = match pending.try_recv() {
-            Err(TryRecvError::Empty) => {
-                self.dial_at = now + RESOLVE_POLL_MS;
-                return None;
-            }
-            Err(TryRecvError::Disconnected) => Err(io::ErrorKind::NotFound.into()),
-            Ok(resolved) => resolved,
-        };
-        self.resolving = None;
-        self.attempts += 1;
-        match resolved {
-            // A name may lead to several addresses of which the node listens on one.
-            Ok(targets) if !targets.is_empty() => {
-                Some(targets[self.attempts % targets.len()].clone())
-            }
-            failed => {
-                let why = failed.err().map_or("no address".to_owned(), |it| without_number(&it));
-                self.failure =
-                    Some(Trouble::new(format!("cannot resolve {address}: {why}").into()));
-                self.dial_at = now + self.pause_ms;
-                None
-            }
+        if let Err(why) = &found {
+            self.failure = Some(Trouble::new(format!("cannot resolve {address}: {why}").into()));
+            self.dial_at = now + self.pause_ms;
         }
+        self.detour = None;
+        found.ok()
     }
 }

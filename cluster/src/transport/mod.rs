@@ -12,6 +12,8 @@
 //!
 //! * the node with the higher id dials, one connection per channel; a link is up when the same
 //!   process has welcomed all its connections, and down when any of them ends;
+//! * an absent node is also asked for its epoch, and sought at a second address; see [`inquiry`];
+//! * while the node reads its data, callers are told so or wait; see [`starting`];
 //! * an accepted connection must send a valid hello first, within [`HANDSHAKE_MS`]; the number of
 //!   connections in their handshake is limited, and strangers never displace nodes; see [`room`];
 //! * a node listens at all addresses of its name; see [`listener`];
@@ -37,10 +39,12 @@ mod channel;
 mod connection;
 mod ending;
 mod endpoint;
+mod inquiry;
 mod invariants;
 mod line;
 mod link;
 mod listener;
+mod lookup;
 #[cfg_attr(not(feature = "mpi"), path = "mpi/without.rs")]
 mod mpi;
 mod nodes;
@@ -57,6 +61,7 @@ mod room;
 mod secrets;
 mod sending;
 mod socket;
+mod starting;
 mod state;
 #[cfg(test)]
 mod tests;
@@ -106,6 +111,7 @@ pub(crate) use reach::look_aside;
 pub(crate) use rights::NodeCertificate;
 pub(crate) use room::StrangerLogLimit;
 pub(crate) use socket::socket_addrs;
+pub(crate) use starting::Doorman;
 pub(crate) use users::{own_process, why_closed};
 pub(crate) use waker::Waker;
 pub(crate) use watch::{Sockets, Watch};
@@ -182,6 +188,9 @@ pub(crate) enum LinkEvent {
     Guest { token: Token, version: u16, reads: u64 },
     /// `node` belongs to this cluster, and is in a later epoch.
     NewerEpoch { node: NodeId, epoch: Epoch },
+    /// This process does not answer at its listed address, but at that of this node's settings.
+    /// [`Transport::dial_other_address`] links it there.
+    Moved(Identity),
     /// Another process claims the id `node`, which belongs to a connected node or to this node.
     Duplicate { node: NodeId },
     /// A handshake was refused: by that node, or (`by_us`) by this one.
@@ -216,6 +225,8 @@ pub(crate) struct Transport {
     has_member_list: bool,
     /// Another process that claims this node's own id.
     own_claim: Claim,
+    /// While the node reads its data: the callers that wait for the end of that.
+    parked: Option<Vec<(Token, secrets::Visitor)>>,
     next_token: usize,
     /// Connections with more to read than one iteration allowed.
     unread: VecDeque<Token>,
@@ -271,6 +282,7 @@ impl Transport {
             links: (0..).zip(&settings.addresses).map(link).collect(),
             has_member_list: false,
             own_claim: Claim::default(),
+            parked: None,
             _unshared: Unshared::new(&registry),
             registry,
             poller: Some(Poller::new(poll, listener.mpi_poller(&waker)?)),
@@ -405,6 +417,9 @@ impl Transport {
             if let Some(target) = target {
                 self.dial(NodeId(node as u32), &target);
             }
+            if !self.links[node].up {
+                self.inquire(NodeId(node as u32));
+            }
         }
         if now >= self.accept_at {
             self.accept();
@@ -416,6 +431,7 @@ impl Transport {
     pub(crate) fn next_deadline(&self) -> Ticks {
         let dials = self.links.iter().filter_map(Link::next_dial);
         let next = dials.min().unwrap_or(NEVER).min(self.accept_at).min(self.next_look());
+        let next = next.min(self.next_inquiry());
         self.connections.values().map(|it| self.deadline_of(it)).fold(next, Ticks::min)
     }
 

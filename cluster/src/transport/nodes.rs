@@ -236,7 +236,18 @@ impl Transport {
         if cluster_id == 0 {
             return;
         }
+        let is_removed =
+            self.links.get(node.0 as usize).is_some_and(|it| it.place == Place::Removed);
         match ours.compare(theirs) {
+            Some(std::cmp::Ordering::Less) if is_removed => {
+                if self.stranger_log.allows(self.now) {
+                    error!(
+                        node = node.0, %theirs, %ours,
+                        "the cluster has split: it was recovered from a node that this side has \
+                         removed. Stop one of the two sides"
+                    );
+                }
+            }
             Some(std::cmp::Ordering::Less) => {
                 warn!(
                     node = node.0, %theirs, %ours,

@@ -104,17 +104,7 @@ impl Transport {
         link.since = self.now;
         link.dialled = Some(target.clone());
         for channel in Channel::ALL {
-            let dialled = self
-                .listener
-                .dial(target, channel, &self.settings.options)
-                .and_then(|socket| self.check_user(&socket).map(|()| socket))
-                .and_then(|socket| self.secure(socket, Some(node)));
-            let state = State::Connecting(Route { node, channel });
-            let token = match dialled {
-                Ok(socket) => self.adopt(socket, state).ok_or(Ended::Closed),
-                Err(error) => Err(error.into()),
-            };
-            let token = match token {
+            let token = match self.dial_one(Route::of_link(node, channel), target) {
                 Ok(token) => token,
                 Err(ended) => return self.break_link(node, &ended),
             };
@@ -124,6 +114,13 @@ impl Transport {
         for token in self.links[node.0 as usize].tokens.into_iter().flatten() {
             self.writable(token);
         }
+    }
+
+    pub(super) fn dial_one(&mut self, route: Route, target: &Target) -> Result<Token, Ended> {
+        let socket = self.listener.dial(target, route.channel, &self.settings.options)?;
+        self.check_user(&socket)?;
+        let socket = self.secure(socket, Some(route.node))?;
+        self.adopt(socket, State::Connecting(route)).ok_or(Ended::Closed)
     }
 
     /// Queues the hello on a dialled socket that has just connected.

@@ -69,6 +69,9 @@ fn name(message: &PeerMessage) -> &'static str {
         PeerMessage::Pair(_) => "Pair",
         PeerMessage::Demote { .. } => "Demote",
         PeerMessage::Working => "Working",
+        PeerMessage::AskReceipt => "AskReceipt",
+        PeerMessage::Receipt => "Receipt",
+        PeerMessage::Slowness(_) => "Slowness",
         PeerMessage::DiskTrouble(_) => "DiskTrouble",
     }
 }

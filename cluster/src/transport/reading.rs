@@ -88,6 +88,11 @@ impl Transport {
     }
 
     fn received(&mut self, token: Token, received: Received) {
+        if matches!(received, Received::Welcome(..) | Received::Reject(..) | Received::Unproven(_))
+            && let Some(node) = self.connections[&token].state.inquired()
+        {
+            return self.inquiry_answered(token, node, &received);
+        }
         match received {
             Received::Hello(visitor, said) => self.greet(token, visitor, &said),
             Received::Challenge(proofs) => self.prove(token, &proofs),

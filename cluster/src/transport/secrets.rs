@@ -59,8 +59,9 @@ impl Transport {
         }
     }
 
-    fn meet(&mut self, token: Token, visitor: &Visitor) {
+    pub(super) fn meet(&mut self, token: Token, visitor: &Visitor) {
         match visitor {
+            _ if self.parked.is_some() => self.meet_while_starting(token, visitor),
             Visitor::Node(hello) => self.answer(token, hello),
             Visitor::Operator(hello) => self.admin_hello(token, hello),
         }

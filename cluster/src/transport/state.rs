@@ -46,6 +46,14 @@ pub(super) enum State {
 pub(super) struct Route {
     pub(super) node: NodeId,
     pub(super) channel: Channel,
+    /// It only asks, and is no part of the link; see [`inquiry`](super::inquiry).
+    pub(super) is_inquiry: bool,
+}
+
+impl Route {
+    pub(super) fn of_link(node: NodeId, channel: Channel) -> Self {
+        Self { node, channel, is_inquiry: false }
+    }
 }
 
 /// The node at the other end of a connection, as its hello or welcome described it.
@@ -65,11 +73,19 @@ impl State {
     /// The connection's link and channel; `None` if it belongs to no link.
     pub(super) fn route(&self) -> Option<Route> {
         match self {
-            Self::Connecting(route) | Self::AwaitWelcome(route, _) => Some(*route),
-            Self::Open(peer) => Some(Route { node: peer.identity.node, channel: peer.channel }),
+            Self::Connecting(route) | Self::AwaitWelcome(route, _) => {
+                Some(*route).filter(|route| !route.is_inquiry)
+            }
+            Self::Open(peer) => Some(Route::of_link(peer.identity.node, peer.channel)),
             Self::AwaitHello | Self::AwaitSecret(_) | Self::AwaitProof(_) => None,
             Self::Refused | Self::Parting | Self::Admin(_) => None,
         }
+    }
+
+    /// The node that the connection inquires after, if it is an inquiry.
+    pub(super) fn inquired(&self) -> Option<NodeId> {
+        let (Self::Connecting(route) | Self::AwaitWelcome(route, _)) = self else { return None };
+        route.is_inquiry.then_some(route.node)
     }
 
     pub(super) fn is_open(&self) -> bool {

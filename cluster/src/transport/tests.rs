@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod crowds;
+mod inquiries;
 mod knobs;
 
 use std::io::Write;

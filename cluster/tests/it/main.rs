@@ -42,6 +42,7 @@ mod members;
 mod membership;
 mod opening;
 mod outcomes;
+mod own_stalls;
 mod pairs;
 mod params;
 mod pipelined;

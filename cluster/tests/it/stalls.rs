@@ -158,7 +158,9 @@ fn a_leader_names_a_follower_that_gets_no_entries() {
     mini.run(STALLED_MS);
     assert_eq!(mini.nodes[leader].replica.stalled_followers(), [], "it owes nothing");
     mini.commit(leader, "large");
-    mini.run(STALLED_MS);
+    // The follower asks for another leader once, which does not help.
+    mini.run(2 * STALLED_MS);
+    let leader = mini.leader().unwrap();
     assert_eq!(mini.nodes[leader].replica.stalled_followers(), [NodeId(ill as u32)]);
     mini.release();
     mini.run(10);

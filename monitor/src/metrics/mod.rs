@@ -11,7 +11,7 @@ use crate::document::{STATES, state};
 use crate::facts::{Absence, Facts};
 
 /// These kinds are served with a count of 0 too, so that a graph of them has no gaps.
-const KINDS: [ProblemKind; 17] = [
+const KINDS: [ProblemKind; 18] = [
     ProblemKind::NoQuorum,
     ProblemKind::Storage,
     ProblemKind::WrongAddress,
@@ -29,6 +29,7 @@ const KINDS: [ProblemKind; 17] = [
     ProblemKind::Backup,
     ProblemKind::Alone,
     ProblemKind::Arbiter,
+    ProblemKind::Slow,
 ];
 
 /// The body of `/metrics`. Without facts it only says that the node does not answer.

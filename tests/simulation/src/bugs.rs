@@ -104,6 +104,26 @@ pub enum Planted {
     HeartbeatsAreProgress,
     /// A follower does not report the arriving bytes of a long entry.
     SlowEntryIsStall,
+    /// A leader does not report the arriving bytes of a long request.
+    SlowRequestIsStall,
+    /// A follower is ready although its requests do not reach the leader.
+    StuckRequestIsHealthy,
+    /// A follower is ready although the leader's entries do not reach it.
+    MissingEntriesAreHealthy,
+    /// A leader is ready although no quorum stores its entries.
+    StuckLeaderIsHealthy,
+    /// A stalled follower asks for no other leader.
+    StalledNodeKeepsLeader,
+    /// A node that is behind calls its data current.
+    LagNotCounted,
+    /// The leader of a stalled pair claims without a probe, and the follower never does.
+    SickNodeClaims,
+    /// A slow leader does not hand over.
+    SlowLeaderStays,
+    /// A slow leader hands over to a node that is as slow.
+    HandoverToEqual,
+    /// Leaders hand over for slowness however recently one has.
+    HandoverNotPaced,
     /// A node claims although it knows that it is revoked.
     RevokedNodeClaims,
     /// A node that is about to be revoked keeps its vote.
@@ -130,7 +150,7 @@ pub enum Planted {
 
 impl Planted {
     /// All of them, each with the number of seeds within which it must be found.
-    pub const ALL: [(Planted, u64); 61] = [
+    pub const ALL: [(Planted, u64); 71] = [
         (Planted::EarlyCommitWithoutTerm, 2_000),
         (Planted::EarlyCommitWithoutQuorum, 500),
         (Planted::StaleIncarnation, 500),
@@ -181,6 +201,16 @@ impl Planted {
         (Planted::TentativeClaimIsFinal, 300),
         (Planted::HeartbeatsAreProgress, 300),
         (Planted::SlowEntryIsStall, 300),
+        (Planted::SlowRequestIsStall, 1_000),
+        (Planted::StuckRequestIsHealthy, 1_000),
+        (Planted::MissingEntriesAreHealthy, 1_000),
+        (Planted::StuckLeaderIsHealthy, 1_000),
+        (Planted::StalledNodeKeepsLeader, 1_000),
+        (Planted::LagNotCounted, 1_000),
+        (Planted::SickNodeClaims, 1_000),
+        (Planted::SlowLeaderStays, 1_000),
+        (Planted::HandoverToEqual, 1_000),
+        (Planted::HandoverNotPaced, 1_000),
         (Planted::RevokedNodeClaims, 300),
         (Planted::RevokedNodeKeepsVote, 300),
         (Planted::RecordLeftOpen, 300),
@@ -202,6 +232,8 @@ impl Planted {
                 | Planted::SyncForgotten
                 | Planted::PowerCutIgnored
                 | Planted::ReadyTooEarly
+                | Planted::HandoverToEqual
+                | Planted::HandoverNotPaced
                 | Planted::OlderDiskAccepted
                 | Planted::CutIgnored
                 | Planted::LostEntriesIgnored
@@ -254,6 +286,7 @@ impl Planted {
                 | Planted::TentativeClaimIsFinal
                 | Planted::HeartbeatsAreProgress
                 | Planted::SlowEntryIsStall
+                | Planted::SickNodeClaims
                 | Planted::RevokedNodeClaims
                 | Planted::RevokedNodeKeepsVote
                 | Planted::RecordLeftOpen

@@ -22,6 +22,7 @@ use quorate_engine::{
 use quorate_kit::Random;
 use quorate_schema::Value;
 
+use crate::gray::SMALL_PACKET_BYTES;
 use crate::lists::Lists;
 use crate::options::Mix;
 
@@ -93,7 +94,7 @@ impl History {
         let written = match kind {
             0..=4 => count(&tx, counter),
             5..=7 => duty(&mut tx, rng.below(PAIRS), rng.below(2)),
-            8..=9 => scratch(&mut tx, rng),
+            8..=9 => scratch(&mut tx, rng, mix.has_large_rows),
             _ => self.lists.work(&mut tx, rng).map(|done| steps = done),
         };
         written.and_then(|()| journal(&tx, id, counter)).map_err(|e| format!("{id:?}: {e}"))?;
@@ -364,10 +365,11 @@ fn duty(tx: &mut Transaction<'_>, pair: u64, choice: u64) -> Result<(), Error> {
     tx.update_fields(found[off].0, &[("on", Value::Boolean(!both_on))])
 }
 
-fn scratch(tx: &mut Transaction<'_>, rng: &mut Random) -> Result<(), Error> {
+fn scratch(tx: &mut Transaction<'_>, rng: &mut Random, is_large: bool) -> Result<(), Error> {
+    let padding = ".".repeat(if is_large { SMALL_PACKET_BYTES } else { 0 });
     for _ in 0..rng.between(1, 4) {
         let id = Value::Unsigned(rng.below(20));
-        let text = Value::Text(format!("text {}", rng.below(5)));
+        let text = Value::Text(format!("text {}{padding}", rng.below(5)));
         match tx.find_record("Scratch", "by_id", std::slice::from_ref(&id))? {
             Some((handle, _)) if rng.below(2) == 0 => tx.delete(handle)?,
             Some((handle, _)) => tx.update_fields(handle, &[("text", text)])?,

@@ -275,7 +275,7 @@ impl World {
             keeping.stored = stored.map_err(|error| format!("a disk without a fault: {error}"))?;
         }
         if !std::mem::replace(&mut keeping.is_due, true) {
-            let wait = self.store_ms(has_vote);
+            let wait = self.store_ms(slot, has_vote);
             self.after(wait, Event::Store { slot, life });
         }
         Ok(())

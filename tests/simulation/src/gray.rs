@@ -1,27 +1,27 @@
 //! Gray failures: a machine that is only half broken.
 //!
-//! They strike in the storm. Afterwards a share of the seeds meets one of them by itself, under
-//! load, and must commit *while it lasts*. A pair meets them in its own trials.
+//! They strike in the storm, and afterwards in trials (`gray_trials`, and those of a pair).
 
 use std::collections::BTreeMap;
 
-use quorate_consensus::{Core, NodeId, Role};
-use quorate_replica::replica::{Channel, Phase};
+use quorate_replica::replica::Channel;
 
 use crate::faults::SILENCE_MS;
 use crate::network::{Path, Segment};
-use crate::node::Process;
-use crate::rng::seeded;
 use crate::world::{Event, World};
-
-/// One in this many seeds has the trial.
-const ONE_IN: u64 = 4;
 
 /// A peer counts as stalled after this long at most, with disks that are not slow, ms.
 pub(crate) const STALL_MS: u64 = 2_000;
 
-/// The time until the sound nodes commit, beyond [`STALL_MS`]: an election, and leases, ms.
-const ELECTION_MS: u64 = 2_000;
+/// The longest frame that passes a link which drops large packets in one direction.
+pub(crate) const SMALL_PACKET_BYTES: usize = 1_450;
+
+/// A starved process pauses and runs in turns of these lengths, ms. No election begins in a pause.
+const STARVED_PAUSE_MS: u64 = 180;
+const STARVED_RUN_MS: u64 = 20;
+
+/// How much longer each sync of a slow disk takes, ms.
+const SLOW_DISK_MS: u64 = 400;
 
 /// How late the bytes to a slow machine arrive, ms.
 pub(crate) const LATE_MS: u64 = 800;
@@ -43,11 +43,28 @@ pub(crate) enum Gray {
     Flapping,
     /// All bytes reach it late.
     Late,
+    /// No large packet reaches it, also from its arbiter. Small entries and requests do.
+    NoLargeIn,
+    /// No large packet leaves it.
+    NoLargeOut,
+    /// Its process runs for a tenth of the time.
+    Starved,
+    /// Its disk takes long for each sync.
+    SlowDisk,
 }
 
 impl Gray {
-    pub(crate) const ALL: [Self; 5] =
+    /// Those that a pair of release 0.3 survives.
+    pub(crate) const OLDER: [Self; 5] =
         [Self::Deaf, Self::Mute, Self::SmallPackets, Self::Flapping, Self::Late];
+
+    pub(crate) const ONE_WAY: [Self; 2] = [Self::NoLargeIn, Self::NoLargeOut];
+
+    pub(crate) const SLOW: [Self; 2] = [Self::Starved, Self::SlowDisk];
+
+    pub(crate) fn all() -> Vec<Self> {
+        [&Self::OLDER[..], &Self::ONE_WAY, &Self::SLOW].concat()
+    }
 }
 
 /// The gray failures that last.
@@ -59,6 +76,8 @@ pub(crate) struct GrayLinks {
     stuck: BTreeMap<Path, Vec<u8>>,
     /// The slot whose next entry arrives slowly.
     slow_sender: Option<usize>,
+    /// The sound nodes have to commit, however far the broken one falls behind.
+    pub(crate) is_on_trial: bool,
 }
 
 impl GrayLinks {
@@ -66,8 +85,23 @@ impl GrayLinks {
         self.broken.get(&slot) == Some(&gray)
     }
 
-    pub(crate) fn drops_large_packets(&self, a: usize, b: usize) -> bool {
+    pub(crate) fn drops_large_packets(&self, from: usize, to: usize) -> bool {
+        self.drops_entries(from, to)
+            || self.is(from, Gray::NoLargeOut)
+            || self.is(to, Gray::NoLargeIn)
+    }
+
+    fn drops_entries(&self, a: usize, b: usize) -> bool {
         [a, b].iter().any(|it| self.is(*it, Gray::SmallPackets) || self.is(*it, Gray::Flapping))
+    }
+
+    /// Whether large packets do not get from this machine to its arbiter and back.
+    pub(crate) fn fails_probes(&self, slot: usize) -> bool {
+        self.drops_large_packets(slot, slot)
+    }
+
+    pub(crate) fn slow_disk_ms(&self, slot: usize) -> u64 {
+        if self.is(slot, Gray::SlowDisk) { SLOW_DISK_MS } else { 0 }
     }
 
     pub(crate) fn lateness_ms(&self, to: usize) -> u64 {
@@ -83,7 +117,7 @@ impl World {
     /// One machine is half broken for a while.
     pub(crate) fn half_break_someone(&mut self) {
         let Some(slot) = self.victim() else { return };
-        let gray = *self.rng.pick(&Gray::ALL);
+        let gray = *self.rng.pick(&Gray::all());
         self.half_break(slot, gray);
         let wait = self.rng.between(300, 4_000);
         self.after(wait, Event::HealNode { slot });
@@ -93,12 +127,16 @@ impl World {
     pub(crate) fn half_break(&mut self, slot: usize, gray: Gray) {
         self.note(|| format!("node {slot} is half broken: {gray:?}"));
         self.report.gray_failures += 1;
-        self.gray.broken.insert(slot, gray);
+        let before = self.gray.broken.insert(slot, gray);
+        self.mix.has_large_rows |= Gray::ONE_WAY.contains(&gray);
+        if gray == Gray::Starved && before != Some(gray) {
+            self.after(0, Event::Starve { slot });
+        }
         for peer in (0..self.nodes.len()).filter(|peer| *peer != slot) {
             match gray {
                 Gray::Deaf => self.network.wall(peer, slot),
                 Gray::Mute => self.network.wall(slot, peer),
-                Gray::SmallPackets | Gray::Flapping | Gray::Late => continue,
+                _ => continue,
             }
             self.break_link_within(slot, peer, 4 * SILENCE_MS);
         }
@@ -112,9 +150,20 @@ impl World {
         }
     }
 
+    pub(crate) fn starve(&mut self, slot: usize) {
+        if !self.gray.is(slot, Gray::Starved) {
+            return;
+        }
+        if !self.is_paused(slot) {
+            self.pause_for(slot, STARVED_PAUSE_MS);
+        }
+        self.after(STARVED_PAUSE_MS + STARVED_RUN_MS, Event::Starve { slot });
+    }
+
     /// Ends the failures of one machine or of all. The bytes that were stuck go on.
     pub(crate) fn heal_gray(&mut self, around: Option<usize>) {
         self.gray.broken.retain(|slot, _| around.is_some_and(|healed| healed != *slot));
+        self.mix.has_large_rows = self.gray.broken.values().any(|it| Gray::ONE_WAY.contains(it));
         for (path, bytes) in std::mem::take(&mut self.gray.stuck) {
             let (link, from, _) = path;
             let Some(to) = self.network.other_end(link, from) else { continue };
@@ -126,11 +175,12 @@ impl World {
         }
     }
 
-    /// Takes a frame that a gray link holds up, or else gives it back. Only control frames are
-    /// small.
+    /// Takes a frame that a gray link holds up, or else gives it back. Control frames always pass.
     pub(crate) fn hold_up(&mut self, path: Path, to: usize, frame: Vec<u8>) -> Option<Vec<u8>> {
         let (_, from, channel) = path;
-        if channel == Channel::Control || !self.gray.drops_large_packets(from, to) {
+        let is_small = frame.len() <= SMALL_PACKET_BYTES && !self.gray.drops_entries(from, to);
+        let passes = is_small || !self.gray.drops_large_packets(from, to);
+        if channel == Channel::Control || passes && !self.gray.stuck.contains_key(&path) {
             return Some(frame);
         }
         if !self.mix.harsh {
@@ -150,65 +200,5 @@ impl World {
             self.put(path, Segment { bytes, tainted: false }, piece * SLOW_INTERVAL_MS);
         }
         None
-    }
-
-    /// One machine is half broken, if the seed says so and the others are a quorum.
-    ///
-    /// # Errors
-    /// They commit nothing meanwhile, or their leader does not name a stalled node.
-    pub(crate) fn try_gray(&mut self, seed: u64) -> Result<(), String> {
-        let mut rng = seeded(seed.rotate_left(28));
-        let is_doubled = self.nodes.iter().skip(self.nodes.len() / 2).any(Option::is_some);
-        let is_leaving = |process: &Process| process.replica.phase() == Phase::Stopping;
-        // Clients run only where there is an application.
-        let has_clients = self.mix.bare == 0 && self.pair.is_none();
-        if rng.below(ONE_IN) > 0
-            || !has_clients
-            || is_doubled
-            || self.nodes.iter().flatten().any(is_leaving)
-        {
-            return Ok(());
-        }
-        let Some(slot) = self.half_breakable(rng.below(2) == 0) else { return Ok(()) };
-        let gray = *rng.pick(&Gray::ALL);
-        let usual_ms = std::mem::replace(&mut self.mix.transaction_every_ms, 20);
-        self.start_clients();
-        self.half_break(slot, gray);
-        let late_ms = if gray == Gray::Late { 4 * LATE_MS } else { 0 };
-        let limit_ms = STALL_MS + ELECTION_MS + late_ms + 20 * self.mix.delay_ms;
-        self.commit_within(limit_ms).map_err(|what| format!("{gray:?} at {slot}: {what}"))?;
-        let is_voter = |core: &Core| core.config().rank_of(core.identity()) > 0;
-        if gray == Gray::SmallPackets && self.core_at(slot).is_some_and(is_voter) {
-            self.expect_named_as_stalled(slot)?;
-        }
-        self.report.gray_trials += 1;
-        (self.rolling.is_on, self.mix.transaction_every_ms) = (false, usual_ms);
-        self.after(0, Event::Heal);
-        self.run_until(self.now + 1, |_| false)?;
-        self.become_whole()
-    }
-
-    /// A leader or another node, without which the others are a quorum.
-    fn half_breakable(&self, is_leader: bool) -> Option<usize> {
-        (0..self.nodes.len()).find(|slot| {
-            self.core_at(*slot).is_some_and(|core| (core.role() == Role::Leader) == is_leader)
-                && self.can_lose(*slot)
-        })
-    }
-
-    fn expect_named_as_stalled(&mut self, slot: usize) -> Result<(), String> {
-        let node = NodeId(slot as u32);
-        let is_named = |world: &World| {
-            let mut processes = world.nodes.iter().flatten();
-            // The end of a partition of the storm heals everything.
-            !world.gray.is(slot, Gray::SmallPackets)
-                || processes.any(|process| process.replica.stalled_followers() == [node])
-        };
-        self.rolling.is_on = false;
-        self.run_until(self.now + 2 * STALL_MS, is_named)?;
-        if is_named(self) {
-            return Ok(());
-        }
-        Err(format!("no leader counts {slot} as stalled: {}", self.describe()))
     }
 }

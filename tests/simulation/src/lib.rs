@@ -20,6 +20,8 @@ mod disks;
 mod expiry;
 mod faults;
 mod gray;
+mod gray_trials;
+mod health;
 mod indexes;
 mod judging;
 mod leases;

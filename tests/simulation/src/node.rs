@@ -16,6 +16,7 @@ use crate::bugs::Planted;
 use crate::clock::Clock;
 use crate::disks::Keeping;
 use crate::expiry::Sweeper;
+use crate::health::Watch;
 use crate::indexes::Claimant;
 use crate::judging::Place;
 use crate::leases::Reading;
@@ -72,6 +73,7 @@ pub(crate) struct Process {
     pub(crate) paused_until: u64,
     /// When something of its clients was last acknowledged.
     pub(crate) progress_at: u64,
+    pub(crate) watch: Watch,
     pub(crate) ended: bool,
     /// Its disk, if it has one.
     pub(crate) keeping: Option<Keeping>,
@@ -147,6 +149,7 @@ impl Process {
             wake_at: u64::MAX,
             paused_until: 0,
             progress_at: now,
+            watch: Watch::default(),
             ended: false,
             keeping,
             run,
@@ -252,6 +255,16 @@ fn plant(mut settings: ReplicaSettings, bug: Option<Planted>) -> ReplicaSettings
         Some(Planted::DownNodeCounted) => Some(ReplicaBug::DownNodeCounted),
         Some(Planted::HeartbeatsAreProgress) => Some(ReplicaBug::HeartbeatsAreProgress),
         Some(Planted::SlowEntryIsStall) => Some(ReplicaBug::SlowEntryIsStall),
+        Some(Planted::SlowRequestIsStall) => Some(ReplicaBug::SlowRequestIsStall),
+        Some(Planted::StuckRequestIsHealthy) => Some(ReplicaBug::StuckRequestIsHealthy),
+        Some(Planted::MissingEntriesAreHealthy) => Some(ReplicaBug::MissingEntriesAreHealthy),
+        Some(Planted::StuckLeaderIsHealthy) => Some(ReplicaBug::StuckLeaderIsHealthy),
+        Some(Planted::StalledNodeKeepsLeader) => Some(ReplicaBug::StalledNodeKeepsLeader),
+        Some(Planted::LagNotCounted) => Some(ReplicaBug::LagNotCounted),
+        Some(Planted::SickNodeClaims) => Some(ReplicaBug::SickNodeClaims),
+        Some(Planted::SlowLeaderStays) => Some(ReplicaBug::SlowLeaderStays),
+        Some(Planted::HandoverToEqual) => Some(ReplicaBug::HandoverToEqual),
+        Some(Planted::HandoverNotPaced) => Some(ReplicaBug::HandoverNotPaced),
         Some(Planted::RevokedNodeClaims) => Some(ReplicaBug::RevokedNodeClaims),
         Some(Planted::RevokedNodeKeepsVote) => Some(ReplicaBug::RevokedNodeKeepsVote),
         Some(Planted::MemberListLostInImage) => Some(ReplicaBug::MemberListLostInImage),

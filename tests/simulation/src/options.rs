@@ -123,6 +123,8 @@ pub struct Mix {
     pub narrow_every_ms: u64,
     /// Mean time between two gray failures.
     pub gray_every_ms: u64,
+    /// Some rows do not fit into a small packet. That is so while a machine drops large ones.
+    pub has_large_rows: bool,
     /// Mean time between power cuts that strike every node; 0 for none.
     pub blackout_every_ms: u64,
     /// Mean time between disks that are copied or rolled back; 0 for never.
@@ -222,6 +224,7 @@ impl Mix {
             lone_link_every_ms: 0,
             narrow_every_ms: 0,
             gray_every_ms: 0,
+            has_large_rows: false,
             accept_loss_after_ms: 0,
             blackout_every_ms: 0,
             roll_back_every_ms: 0,

@@ -316,6 +316,8 @@ pub struct Report {
     pub gray_failures: u64,
     /// Those beside which the others had to commit, after the storm.
     pub gray_trials: u64,
+    /// Slow leaders that gave up the lead in those.
+    pub slow_handovers: u64,
     /// Runs in liveness mode.
     pub liveness: u64,
     /// Changes of the leader that the core saw in liveness mode.
@@ -415,6 +417,7 @@ impl Report {
             "conflicts" | "losers_seen" | "partitions" | "crashes" | "images_cut" => 50,
             "held_up" | "jobs_without_memory" | "gray_failures" => 20,
             "gray_trials" => 5,
+            "slow_handovers" => 0,
             "jumps" | "bursts" | "doubles" | "chains" | "doubles_refused" => 20,
             "truncations" | "early_commits_ahead" | "in_doubt" | "no_quorum" | "pauses" => 20,
             "vetoes" | "detaches" | "in_doubt_settled" | "long_jobs" => 20,
@@ -469,7 +472,7 @@ impl Report {
             held_up jumps segments cut_bytes corrupted replays links_ended half_open dependencies
             judged_twice member_list_changes ranks_changed nodes_added nodes_removed transfers_done
             operators_refused reborn liveness core_elections expired site_writes longest_gap_ms
-            gray_failures gray_trials
+            gray_failures gray_trials slow_handovers
         };
         fields.extend(self.epochs.fields_mut().into_iter().chain(self.disks.fields_mut()));
         fields.extend(self.leases.fields_mut().into_iter().chain(self.pairs.fields_mut()));

@@ -208,6 +208,7 @@ impl World {
             commits.fold((u64::MAX, 0), |(least, most), at| (least.min(at), most.max(at)));
         // The winner of a pair has to commit however far the loser falls behind.
         let is_outrun = least.saturating_add(LAG_MAX) < most && !self.is_on_trial();
+        let is_outrun = is_outrun && !self.gray.is_on_trial;
         is_outrun || self.report.acknowledged >= self.rolling.enough
     }
 

@@ -26,10 +26,16 @@ pub(crate) struct Elections {
 
 impl World {
     /// How long the next store of this process takes. A term or vote takes two syncs.
-    pub(crate) fn store_ms(&mut self, has_vote: bool) -> u64 {
+    pub(crate) fn store_ms(&mut self, slot: usize, has_vote: bool) -> u64 {
         let slow_ms = if self.formed && !self.calm { self.mix.slow_sync_ms } else { 0 };
         self.report.disks.slow_syncs += u64::from(slow_ms > 0);
-        self.rng.below(self.mix.sync_ms + 1) + slow_ms * (1 + u64::from(has_vote))
+        let slow_ms = slow_ms + self.gray.slow_disk_ms(slot);
+        let syncs = 1 + u64::from(has_vote);
+        let time_ms = self.rng.below(self.mix.sync_ms + 1) + slow_ms * syncs;
+        if let Some(process) = self.nodes[slot].as_mut().filter(|_| self.mix.is_sync) {
+            process.replica.note_syncs(syncs, time_ms * 1_000);
+        }
+        time_ms
     }
 
     /// Whether the disk of this process gives no answer now.

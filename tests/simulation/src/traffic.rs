@@ -29,6 +29,9 @@ impl World {
         self.try_newer_features(slot)?;
         let who = (slot as u64, life);
         let is_held = self.rolling.is_on && self.clients_wait();
+        if !is_held {
+            self.judge_health(slot)?;
+        }
         let may_call = self.may_call(who);
         let Some(process) = &mut self.nodes[slot] else { return Ok(()) };
         let ready = !process.ended && process.replica.core().is_some() && !is_held;
@@ -61,6 +64,7 @@ impl World {
         let take = || path.take();
         match self.history.begin(&mut self.rng, &self.mix, (who, stranded), connection, take)? {
             Some((id, submission)) => {
+                process.watch.note_commit(self.now);
                 let everywhere =
                     submission.id.sequence % EVERYWHERE_EACH == 0 && self.may_wait_for_all(who);
                 self.history.slow.extend(everywhere.then_some(id));

@@ -25,6 +25,7 @@ use crate::disks::Machine;
 use crate::expiry::Clocks;
 use crate::faults::Fault;
 use crate::gray::GrayLinks;
+use crate::health::Acknowledgements;
 use crate::leases::Leases;
 use crate::network::{LinkId, Network, Path};
 use crate::node::Process;
@@ -73,6 +74,7 @@ pub(crate) enum Event {
     Sweep,
     HealNode { slot: usize },
     Flap { slot: usize },
+    Starve { slot: usize },
     LoseMajority,
     Recover,
     EndApart,
@@ -118,6 +120,7 @@ pub(crate) struct World {
     pub(crate) dead: BTreeSet<usize>,
     pub(crate) history: History,
     pub(crate) waits: Waits,
+    pub(crate) acknowledgements: Acknowledgements,
     pub(crate) operators: Operators,
     /// A checker for each epoch, by the counter and bits of the epoch.
     checkers: BTreeMap<(u64, u64), Checker>,
@@ -188,6 +191,7 @@ impl World {
             dead: BTreeSet::new(),
             history: History::default(),
             waits: Waits::default(),
+            acknowledgements: Acknowledgements::default(),
             checkers: BTreeMap::new(),
             recoveries: Recoveries::default(),
             rolling: Rolling::default(),
@@ -300,6 +304,7 @@ impl World {
             Event::Isolate { slot } => self.isolate(slot),
             Event::HealNode { slot } => self.heal(Some(slot)),
             Event::Flap { slot } => self.flap(slot),
+            Event::Starve { slot } => self.starve(slot),
             Event::Heal => self.heal(None),
             Event::LoseMajority => self.lose_majority(),
             Event::Recover => self.recover()?,

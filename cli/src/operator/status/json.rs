@@ -112,8 +112,16 @@ struct ShownHealth<'a> {
     worker_list: Vec<ShownWorker>,
     arbiter: Option<ShownArbiter<'a>>,
     lease: Option<ShownLease>,
+    slow: Vec<ShownSlow>,
     statements: u32,
     statement_list: Vec<ShownStatement<'a>>,
+}
+
+#[derive(Debug, Serialize)]
+struct ShownSlow {
+    cause: &'static str,
+    seconds: f64,
+    delays_commits: bool,
 }
 
 #[derive(Debug, Serialize)]
@@ -268,6 +276,11 @@ fn health(health: &NodeHealth) -> ShownHealth<'_> {
         workers: health.workers,
         worker_list: health.worker_list.iter().map(worker).collect(),
         arbiter: health.arbiter.as_ref().map(arbiter),
+        slow: Vec::from_iter(health.slow.iter().map(|slow| ShownSlow {
+            cause: slow.cause.name(),
+            seconds: f64::from(slow.ms) / 1e3,
+            delays_commits: slow.delays_commits,
+        })),
         lease: health.lease.map(|lease| ShownLease {
             held: lease.is_held,
             waits: lease.waits,

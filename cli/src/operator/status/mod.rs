@@ -40,7 +40,8 @@ nodes that it cannot reach), encrypted (null without a disk, or for an earlier r
 key_fingerprint, disk_free_bytes, last_backup_unix_ms, guests (a count), certificates (for each: \
 kind, which is node or ca, ends_unix_s and days_left), workers (a count), worker_list (for each: \
 process and oldest_snapshot), arbiter, lease (held, waits, wait_seconds, unleased_reads and \
-stale_reads), statements (a count) and statement_list (for each: client, \
+stale_reads), slow (for each: cause, which is disk, pauses or distant_leader, seconds and \
+delays_commits), statements (a count) and statement_list (for each: client, \
 sql without its values, waiting, elapsed_seconds and busy_seconds).";
 
 /// Options of `quorate status`.

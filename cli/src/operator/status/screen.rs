@@ -18,6 +18,7 @@ pub(super) fn screen(status: &ClusterStatus, width: usize) -> String {
         wrapped(reports(status).filter_map(certificates).collect()),
         table::guests(status, width),
         wrapped(reports(status).filter_map(unlisted_guests).collect()),
+        wrapped(reports(status).flat_map(slowness).collect()),
         wrapped(reports(status).filter_map(lease).collect()),
         wrapped(reports(status).flat_map(workers).collect()),
         wrapped(reports(status).flat_map(statements).collect()),
@@ -83,6 +84,12 @@ fn arbiter(arbiter: &ArbiterStatus) -> String {
 fn reports(status: &ClusterStatus) -> impl Iterator<Item = (NodeId, &NodeHealth)> {
     let connected = status.members.iter().filter(|member| member.connected);
     connected.filter_map(|member| Some((member.info.node_id, member.health.as_ref()?)))
+}
+
+/// Slowness that delays commits is among the problems.
+fn slowness((node, health): (NodeId, &NodeHealth)) -> impl Iterator<Item = String> {
+    let harmless = health.slow.iter().filter(|slow| !slow.delays_commits);
+    harmless.map(move |slow| format!("node {node} {slow}"))
 }
 
 /// Nothing for a node that leases have never concerned.

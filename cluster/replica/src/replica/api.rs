@@ -375,6 +375,19 @@ pub struct ArbiterRequest {
     pub cluster_id: u128,
     /// The expected content and the new one. A swap must run at most once.
     pub swap: Option<(Vec<u8>, Vec<u8>)>,
+    /// Before the read, large packets are to be sent to the arbiter and back.
+    pub is_probe: bool,
+}
+
+/// What became of the large packets of a probe.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Probe {
+    /// They came back.
+    Passed,
+    /// Nothing came back in time.
+    Failed,
+    /// The arbiter is of an older release, or the application's own.
+    Unsupported,
 }
 
 /// The outcome of an [`ArbiterRequest`].
@@ -384,6 +397,8 @@ pub struct ArbiterAnswer {
     pub token: u64,
     /// The register's content after the request, or why that is not known.
     pub content: Result<Vec<u8>, String>,
+    /// Present if the request was a probe.
+    pub probe: Option<Probe>,
     /// The time of day, which only operators see.
     pub unix_ms: u64,
     /// 64 random bits, in case the register needs a new identity.

@@ -29,7 +29,7 @@ use crate::error::ClusterError;
 use crate::event::ClusterEvent;
 use crate::fresh::FreshError;
 use crate::logging::warn;
-use crate::reason::QuorumReason;
+use crate::reason::{Nodes, QuorumReason};
 
 /// The gap between the survivor's newest log index and the first of a new epoch: more than the lost
 /// nodes can have committed.
@@ -112,7 +112,7 @@ impl Replica {
         }
         // Neither a suspect nor a node with outdated ranks can use its quorum.
         let is_usable = !node.rollback.is_suspect() && member.lack_by_newer_ranks(node).is_none();
-        if member.has_quorum(node) && is_usable {
+        if member.has_quorum(node) && is_usable && !member.lacks_answers(node) {
             return Err(AdminError::StillQuorum);
         }
         match evidence::objection(self).filter(|_| !is_forced) {
@@ -131,6 +131,7 @@ impl Replica {
     /// [checked](Self::check_recovery) that.
     pub(super) fn recover(&mut self, epoch: Epoch) -> Result<Recovery, AdminError> {
         let overruled = evidence::objection(self).map(|objection| objection.message().cause);
+        let silent = self.survey.silent(&self.position());
         let Stage::Member(member) = &mut self.stage else { return Err(AdminError::NotMember) };
         let known = self.node.applier.applied();
         member.apply_for_recovery(&mut self.node);
@@ -164,6 +165,9 @@ impl Replica {
              have. The {doubtful} that it had after that index were not known to be committed, \
              and are committed now"
         );
+        if !silent.is_empty() {
+            may_be_lost = format!("{may_be_lost}. No answer came from {}", Nodes(&silent));
+        }
         if let Some(cause) = overruled {
             warn!("`recover` was forced, although {cause}");
             may_be_lost = format!("{may_be_lost}. It was forced, although {cause}");

@@ -5,6 +5,7 @@
 //! | --- | --- | --- |
 //! | a node has a quorum | [`objection`] | its leader replaces the copy (`rollback`) |
 //! | a node has a newer log | [`objection`] | it refuses its vote (`rollback`) |
+//! | a node is starting | [`objection`] | it is asked once it has started (`rollback`) |
 //! | the arbiter | a working node clears a mark (`register`) | [`is_outdated`] |
 //!
 //! A record that is merely ahead does not count against `recover`. The arbiter has no data, and a
@@ -18,7 +19,7 @@ use super::register::Record;
 use super::rollback::loss;
 use super::view::{View, log_end};
 use super::{Replica, Stage};
-use crate::position::{NodePosition, Objection};
+use crate::position::{NodePosition, Objection, Survey};
 
 impl Replica {
     /// This node's answer to a node or an operator that is about to `recover`.
@@ -31,7 +32,9 @@ impl Replica {
             // A suspect cannot use its quorum, even if its own rank alone is one.
             has_quorum: !node.rollback.is_suspect()
                 && member.is_some_and(|member| {
-                    member.may_commit(node) && member.lack_by_newer_ranks(node).is_none()
+                    member.may_commit(node)
+                        && member.lack_by_newer_ranks(node).is_none()
+                        && !member.lacks_answers(node)
                 }),
             listed: node.member_list.iter().map(|(id, _)| id).collect(),
             committed: self.applied(),
@@ -40,9 +43,14 @@ impl Replica {
         }
     }
 
-    /// Takes the positions of the nodes that the driver could reach. Call it before each `recover`.
+    /// Takes the answers of the nodes that the driver could reach. Call it before each `recover`.
+    pub fn note_survey(&mut self, survey: Survey) {
+        self.survey = survey;
+    }
+
+    /// As [`Replica::note_survey`], if no node is starting.
     pub fn note_positions(&mut self, positions: Vec<NodePosition>) {
-        self.positions = positions;
+        self.note_survey(Survey { positions, starting: Vec::new() });
     }
 }
 
@@ -50,7 +58,7 @@ impl Replica {
 pub(super) fn objection(replica: &Replica) -> Option<Objection> {
     plant!(replica.node.settings, RecoveryIgnoresEvidence, return None);
     let Stage::Member(member) = &replica.stage else { return None };
-    let (node, own, asked) = (&replica.node, replica.position(), &replica.positions);
+    let (node, own, asked) = (&replica.node, replica.position(), &replica.survey.positions);
     // A connected peer may have given no answer, as over MPI or from an earlier release.
     let told = loss::told_ends(node)
         .filter(|(end, peer)| !asked.iter().any(|it| it.node == *peer && it.log_end >= Some(*end)))
@@ -61,8 +69,9 @@ pub(super) fn objection(replica: &Replica) -> Option<Objection> {
             log_end: Some(end),
             ..own.clone()
         });
-    let others: Vec<NodePosition> = told.chain(asked.iter().cloned()).collect();
-    own.objection(&others).or_else(|| {
+    let positions = told.chain(asked.iter().cloned()).collect();
+    let others = Survey { positions, starting: replica.survey.starting.clone() };
+    others.objection(&own).or_else(|| {
         let peer = loss::unwilling_peer(node, member.core())?;
         Some(Objection::MoreData { peer, after: own.committed, newest: None })
     })

@@ -196,6 +196,26 @@ pub enum PeerMessage {
         /// That node, which may be the receiver.
         node: NodeId,
     },
+    /// Asks the leader whether the requests before this message have arrived. Sent only to peers
+    /// that understand it.
+    AskReceipt,
+    /// They have, or a long one is still arriving, and the leader's log is not stalled.
+    Receipt,
+    /// How slow the sender's machine is; repeated. Sent only to peers that understand it.
+    Slowness(SlownessReport),
+}
+
+/// A member's measurements of its own machine.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct SlownessReport {
+    /// The usual time of an fsync that commits wait for.
+    pub sync_ms: u32,
+    /// The usual length of its process's pauses; 0 unless they take much of its time.
+    pub pause_ms: u32,
+    /// A write of its log is overdue.
+    pub is_disk_hung: bool,
+    /// It has handed over for slowness, so no leader shall do that for this much longer.
+    pub quiet_ms: u32,
 }
 
 /// What one node of a pair tells the other.
@@ -531,7 +551,7 @@ impl PeerMessage {
             {
                 Channel::Bulk
             }
-            PeerMessage::Submit { .. } => Channel::Bulk,
+            PeerMessage::Submit { .. } | PeerMessage::AskReceipt => Channel::Bulk,
             PeerMessage::Image(_) => Channel::State,
             _ => Channel::Control,
         }

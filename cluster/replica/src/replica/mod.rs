@@ -51,6 +51,7 @@ mod rollback;
 mod sample;
 mod schema_change;
 mod schema_features;
+mod slowness;
 mod stalls;
 mod status;
 mod stored;
@@ -71,7 +72,7 @@ use crate::admin::AdminError;
 use crate::epoch::Epoch;
 use crate::error::ClusterError;
 use crate::fresh::FreshError;
-use crate::position::NodePosition;
+use crate::position::Survey;
 use crate::procedure::{BatchContext, Procedures};
 use crate::text::printable;
 use blank::{Blank, Next};
@@ -88,8 +89,8 @@ pub use crate::phase::Phase;
 #[cfg(feature = "planted-bugs")]
 pub use crate::planted::ReplicaBug;
 pub use api::{
-    ArbiterAnswer, ArbiterRequest, Headway, Input, MemberStatus, Output, ReplicaSettings, Status,
-    Submitted, origin_of,
+    ArbiterAnswer, ArbiterRequest, Headway, Input, MemberStatus, Output, Probe, ReplicaSettings,
+    Status, Submitted, origin_of,
 };
 pub use clocks::{CLOCK_FRESH_MS, ClusterTime};
 pub use founder::HeldBackup;
@@ -100,8 +101,9 @@ pub use member::DIGEST_INTERVAL;
 pub use member_list::{MemberList, MemberListChange, MemberListError, MemberListNode};
 pub use message::{
     Channel, Claim, DeclineReason, Fitness, Genesis, ImageHead, ImageId, ImagePiece, LeaseMessage,
-    PairReport, PeerMessage, RefusalReason, Request, Standing,
+    PairReport, PeerMessage, RefusalReason, Request, SlownessReport, Standing,
 };
+pub use offline::Logged;
 pub use preparation::{Preparation, Prepared};
 pub use register::{NoRecord, Record};
 pub use rollback::{DiskReport, Memory, Provenance, Seen, Trust};
@@ -126,7 +128,7 @@ pub struct Replica {
     /// The error with which the node ended, if the cluster contradicted its commits.
     contradiction: Option<ClusterError>,
     /// The other nodes' answers before the newest `recover`.
-    positions: Vec<NodePosition>,
+    survey: Survey,
 }
 
 enum Stage {
@@ -167,7 +169,7 @@ impl Replica {
             cluster_id_seed,
             rebirths: 0,
             contradiction: None,
-            positions: Vec::new(),
+            survey: Survey::default(),
         }
     }
 
@@ -339,7 +341,7 @@ impl Replica {
             self.refuse_after_end(input);
             return self.node.drain(out);
         }
-        self.node.now = self.node.now.max(now);
+        self.advance_clock(now);
         let was_member = matches!(self.stage, Stage::Member(_));
         let is_iteration_over = matches!(input, Input::Flush);
         let is_commit = matches!(
@@ -551,6 +553,7 @@ impl Replica {
             ranks: Default::default(),
             pair: pair::Exchanged::new(self.node.now),
             told_fitness: None,
+            slowness: None,
             clock: Default::default(),
             in_step_since: self.node.now,
         };

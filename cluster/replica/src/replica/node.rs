@@ -14,7 +14,7 @@ use super::founder::HeldBackup;
 use super::holders::Holder;
 use super::lineage::Lineage;
 use super::member_list::MemberList;
-use super::message::{Fitness, PeerMessage, Standing};
+use super::message::{Fitness, PeerMessage, SlownessReport, Standing};
 use super::operator_request::{OperatorRequest, error_of_commit};
 use super::peers::Peers;
 use super::pending::{Pending, RequestKind};
@@ -22,6 +22,7 @@ use super::preparation::Preparations;
 use super::register::Register;
 use super::rollback::{Provenance, Rollback};
 use super::sample::sample;
+use super::slowness::Slowness;
 #[cfg(doc)]
 use super::stored::Persist;
 use crate::admin::{AdminAnswer, AdminError};
@@ -68,6 +69,8 @@ pub(crate) struct Link {
     pub(super) clock: super::clocks::Exchange,
     /// The fitness that this node reported to the peer last, and when.
     pub(super) told_fitness: Option<(Fitness, Ticks)>,
+    /// How slow the peer last said that it is, and when.
+    pub(super) slowness: Option<(SlownessReport, Ticks)>,
     /// When the link came up, or a leader without an application last saw the peer behind or
     /// unranked.
     pub(super) in_step_since: Ticks,
@@ -122,6 +125,7 @@ pub(crate) struct Node {
     /// See [`Replica::set_revoked`](super::Replica::set_revoked).
     pub(super) is_revoked: bool,
     pub(super) demotion: Demotion,
+    pub(super) slowness: Slowness,
     pub(super) pending: Pending,
     /// The newest time given to procedures in the applied log, ms.
     pub(super) logged_time_ms: u64,
@@ -204,6 +208,7 @@ impl Node {
             awaits_verdict: false,
             is_revoked: false,
             demotion: Demotion::default(),
+            slowness: Slowness::default(),
             pending: Pending::default(),
             logged_time_ms: 0,
             procedures: Arc::default(),

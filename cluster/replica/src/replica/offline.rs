@@ -14,6 +14,36 @@ use super::message::ImageHead;
 use super::stored::Stored;
 use super::window::{Item, items};
 
+/// What one log index holds, as far as records are concerned.
+#[derive(Clone, Copy, Debug)]
+pub enum Logged<'a> {
+    /// The write set of a transaction.
+    Transaction(&'a [u8]),
+    /// The write set of some calls of procedures.
+    Calls(&'a [u8]),
+    /// A schema change, which may have been refused.
+    SchemaChange,
+    /// News of members, leases or outcomes, or calls that wrote nothing.
+    Other,
+}
+
+impl<'a> Logged<'a> {
+    /// The log indexes of an entry, with their contents.
+    pub fn all_of(entry: &'a Entry) -> Result<Vec<(Index, Self)>, Malformed> {
+        let Body::Window { first_index, payload, .. } = &entry.body else { return Ok(Vec::new()) };
+        Ok((*first_index..).map(Index).zip(items(payload)?.iter().map(Self::of)).collect())
+    }
+
+    fn of(item: &Item<'a>) -> Self {
+        match *item {
+            Item::Transaction(bytes) => Self::Transaction(bytes),
+            Item::Calls { write_set: Some(bytes), .. } => Self::Calls(bytes),
+            Item::Dictionary(_) => Self::SchemaChange,
+            _ => Self::Other,
+        }
+    }
+}
+
 impl Stored {
     /// True if the log after the image holds nothing but news of members.
     pub fn has_image_only(&self) -> bool {
@@ -40,6 +70,18 @@ impl Stored {
         applier: &Applier,
         own: &Dictionary,
     ) -> Result<(), Malformed> {
+        self.advance_until(entry, applier, own, |_, _| true)
+    }
+
+    /// As [`Stored::advance`], but `goes_on` sees each log index first. After a `false` the applier
+    /// has the state before that index, and this value is of no further use.
+    pub fn advance_until(
+        &mut self,
+        entry: &Entry,
+        applier: &Applier,
+        own: &Dictionary,
+        mut goes_on: impl FnMut(Index, Logged<'_>) -> bool,
+    ) -> Result<(), Malformed> {
         assert_eq!(entry.index, self.last.next(), "entries are applied in order");
         match &entry.body {
             Body::Noop => {}
@@ -50,6 +92,9 @@ impl Stored {
                     return Err(malformed("indexes of a window"));
                 }
                 for item in items {
+                    if !goes_on(applier.applied().next(), Logged::of(&item)) {
+                        break;
+                    }
                     apply_item(applier, item, &mut self.head, own)?;
                 }
                 applier.publish();

@@ -15,7 +15,7 @@
 //! | early autoids | is as it was | has it | there is no older form to fall back on |
 //! | the default `now` | is as it was | has it, with a warning | it is used with a node down |
 //! | claims, turns, qualified votes | is as it was | has it | only connected peers matter |
-//! | reports of progress | is as it was | has it | the same |
+//! | reports of progress, receipts | is as it was | has it | the same |
 //!
 //! A node that is being removed counts as it was, and unless it was met only for patches.
 //!
@@ -33,7 +33,7 @@ use quorate_planted::plant;
 use super::Replica;
 use super::node::Node;
 use crate::capabilities::{
-    READS_AUTOIDS, READS_CLAIMS, READS_EMPTYINGS, READS_LEASES, READS_PATCHES,
+    LEVEL_0_4, READS_AUTOIDS, READS_CLAIMS, READS_EMPTYINGS, READS_LEASES, READS_PATCHES,
     READS_QUALIFIED_VOTES, READS_TENTATIVE_CLAIMS, READS_TURNS, TELLS_PROGRESS,
 };
 
@@ -85,6 +85,14 @@ impl Peers {
 
     pub(super) fn tells_progress(&self, id: NodeId) -> bool {
         self.connection_has(id, TELLS_PROGRESS)
+    }
+
+    pub(super) fn gives_receipts(&self, id: NodeId) -> bool {
+        self.connection_has(id, LEVEL_0_4)
+    }
+
+    pub(super) fn watches_own_progress(&self, id: NodeId) -> bool {
+        self.had(id, LEVEL_0_4) == Some(true)
     }
 
     pub(super) fn knows_tentative_claims(&self, id: NodeId) -> bool {

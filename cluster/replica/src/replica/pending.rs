@@ -243,6 +243,11 @@ impl Pending {
         !self.waiting.is_empty()
     }
 
+    /// The sequence of the oldest request that a leader was given.
+    pub(super) fn oldest_asked(&self) -> Option<u64> {
+        self.requests.iter().find(|(_, it)| it.asked.is_some()).map(|(sequence, _)| sequence)
+    }
+
     /// Marks every waiting request as given to the leader of `term`, and returns them.
     pub(super) fn ask_all(&mut self, term: Term) -> SmallVec<[Asked; 1]> {
         let mut asked = SmallVec::new();

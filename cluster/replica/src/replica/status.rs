@@ -12,6 +12,7 @@ use super::member_list::MemberList;
 use super::membership::has_less_rank;
 use super::message::{Claim, Standing};
 use super::rollback::loss;
+use super::stalls::Stall;
 use super::{Replica, Stage};
 use crate::epoch::Epoch;
 use crate::error::{ClusterError, contradicted};
@@ -204,7 +205,7 @@ impl Replica {
                 Nodes(&out)
             ));
         }
-        // The node with the greater id dials, and no node dials one that was removed.
+        // No node dials one that was removed, and only a listed one can be asked.
         if node > self.node_id() && self.node.links.is_empty() {
             why = why.advise(
                 "If it is running, check with `quorate status` there whether this node was removed",
@@ -338,6 +339,7 @@ impl Replica {
             reasons.extend(awaited.map(|node| (node, Message::new(reads))));
         }
         reasons.extend(self.waits_to_arrive(member).map(|reason| (own, reason)));
+        reasons.extend(self.waits_in_vain(member).map(|reason| (own, reason)));
         reasons
     }
 
@@ -387,6 +389,25 @@ impl Replica {
             reasons.push((own, Message::new("its quorum callback to allow commits")));
         }
         reasons
+    }
+
+    /// The reason of a member that is stalled.
+    fn waits_in_vain(&self, member: &Member) -> Option<Message> {
+        let stall = member.view(&self.node).own_stall()?;
+        let leader = member.core().leader()?.node;
+        let network = "for a wrong MTU or a filter";
+        Some(match stall {
+            Stall::Requests => Message::new(format!(
+                "its requests to reach the leader, node {leader}, and be committed"
+            ))
+            .advise(format!("Check that node's status, and the network to it {network}")),
+            Stall::Entries => Message::new(format!(
+                "log entries from the leader, node {leader}, of which only heartbeats arrive"
+            ))
+            .advise(format!("Check the network from that node {network}")),
+            Stall::Commits => Message::new("a quorum to store its log entries")
+                .advise(format!("Check the nodes' disks, and the network {network}")),
+        })
     }
 
     /// The steps that this member has yet to take before operators may rely on it.

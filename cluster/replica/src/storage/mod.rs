@@ -23,6 +23,7 @@
 mod checkpoints;
 mod doubt;
 mod format;
+mod history;
 mod intact;
 mod memory;
 mod opening;

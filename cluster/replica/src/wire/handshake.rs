@@ -200,6 +200,7 @@ wire_enum!(RejectReason, "no such reason", {
     18 => NoSecret,
     19 => Denied(denied),
     20 => Revoked,
+    30 => Starting,
 });
 
 /// Appends the reason for a refusal.

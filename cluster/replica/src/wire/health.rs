@@ -17,6 +17,7 @@ use crate::health::{
 };
 use crate::limits::NODE_IDS_MAX;
 use crate::problem_kind::ProblemKind;
+use crate::slow::{Slow, SlowCause};
 
 /// The longest health report, bytes. The reports of all nodes fit into one admin answer.
 const HEALTH_BYTES_MAX: usize = 16 << 10;
@@ -63,8 +64,14 @@ const STATEMENTS: u8 = 6;
 /// The byte before the lease, which follows the statements. Earlier releases stop reading here.
 const LEASE: u8 = 7;
 
-/// The byte before the stalled followers, which come last. Earlier releases stop reading here.
+/// The byte before the stalled followers. Earlier releases stop reading here.
 const STALLED: u8 = 8;
+
+/// The byte before the node's own stall and slowness. Earlier releases stop reading here.
+const SLOW: u8 = 9;
+
+/// The causes of slowness, by their numbers. One with an unknown number is passed over.
+const SLOW_CAUSES: [SlowCause; 3] = [SlowCause::Disk, SlowCause::Pauses, SlowCause::DistantLeader];
 
 /// No further statement is listed once they are this long. They take their room from the guests.
 const STATEMENTS_UNTIL_BYTES: usize = 3 << 10;
@@ -177,6 +184,8 @@ impl Wire for NodeHealth {
             workers: 0,
             worker_list: Vec::new(),
             stalled: Vec::new(),
+            is_stalled: false,
+            slow: Vec::new(),
             statements: 0,
             statement_list: Vec::new(),
         };
@@ -206,6 +215,7 @@ fn encode_operation(health: &NodeHealth, writer: &mut Writer) {
         encode_statements(health),
         encode_lease(health),
         encode_stalled(health),
+        encode_slow(health),
     ]
     .concat();
     writer.u8(OPERATION);
@@ -298,6 +308,33 @@ fn encode_stalled(health: &NodeHealth) -> Vec<u8> {
     writer.finish()
 }
 
+fn encode_slow(health: &NodeHealth) -> Vec<u8> {
+    let mut writer = Writer::new();
+    if !health.is_stalled && health.slow.is_empty() {
+        return writer.finish();
+    }
+    writer.u8(SLOW);
+    health.is_stalled.encode(&mut writer);
+    writer.u8(health.slow.len() as u8);
+    for Slow { cause, ms, delays_commits } in &health.slow {
+        writer.u8(SLOW_CAUSES.iter().position(|it| it == cause).map_or(u8::MAX, |at| at as u8));
+        writer.u32(*ms);
+        delays_commits.encode(&mut writer);
+    }
+    writer.finish()
+}
+
+fn decode_slow(health: &mut NodeHealth, reader: &mut Reader<'_>) -> Result<(), Malformed> {
+    health.is_stalled = bool::decode(reader)?;
+    for _ in 0..reader.u8()? {
+        let cause = SLOW_CAUSES.get(usize::from(reader.u8()?));
+        let ms = reader.u32()?;
+        let delays_commits = bool::decode(reader)?;
+        health.slow.extend(cause.map(|&cause| Slow { cause, ms, delays_commits }));
+    }
+    Ok(())
+}
+
 wire_struct!(LeaseStatus { is_held, waits, wait_ms, unleased_reads, stale_reads });
 
 wire_struct!(StatementInfo {
@@ -376,6 +413,10 @@ fn decode_operation(health: &mut NodeHealth, reader: &mut Reader<'_>) -> Result<
     }
     if tag == Some(STALLED) {
         health.stalled = decode_nodes(reader)?;
+        tag = reader.u8().ok();
+    }
+    if tag == Some(SLOW) {
+        decode_slow(health, reader)?;
     }
     Ok(())
 }

@@ -14,16 +14,16 @@ use quorate_schema::bytes::{Malformed, Reader, Writer};
 use super::core::decode_members;
 use super::frame::FrameWriter;
 use crate::capabilities::{
-    READS_CALL_LIMITS, READS_CLAIMS, READS_DISKS, READS_LEASES, READS_LOSSES, READS_PAIRS,
-    READS_QUALIFIED_VOTES, READS_QUORUM_CHECKS, READS_SCHEMA_FEATURES, READS_TENTATIVE_CLAIMS,
-    READS_WORKING,
+    LEVEL_0_4, READS_CALL_LIMITS, READS_CLAIMS, READS_DISKS, READS_LEASES, READS_LOSSES,
+    READS_PAIRS, READS_QUALIFIED_VOTES, READS_QUORUM_CHECKS, READS_SCHEMA_FEATURES,
+    READS_TENTATIVE_CLAIMS, READS_WORKING,
 };
 use crate::codec::{Sink, Wire, wire_cases, wire_enum, wire_struct};
 use crate::procedure::CallRequest;
 use crate::replica::{
     Claim, DeclineReason, DiskReport, Fitness, Genesis, Holders, ImageHead, ImageId, ImagePiece,
     LeaseMessage, Lineage, MemberList, MemberListChange, MemberListError, PairReport, PeerMessage,
-    RefusalReason, Request, Standing,
+    RefusalReason, Request, SlownessReport, Standing,
 };
 use crate::shortfall::Shortfall;
 
@@ -57,6 +57,7 @@ fn capability_for(message: &PeerMessage) -> u64 {
         PeerMessage::Diskless => READS_QUALIFIED_VOTES,
         PeerMessage::Pair(_) => READS_PAIRS,
         PeerMessage::Demote { .. } => READS_TENTATIVE_CLAIMS,
+        PeerMessage::AskReceipt | PeerMessage::Receipt | PeerMessage::Slowness(_) => LEVEL_0_4,
         PeerMessage::Lease(LeaseMessage::Ask { .. }) => 0, // others get it as a plain question
         PeerMessage::Lease(_) => READS_LEASES,
         _ => 0,
@@ -156,8 +157,12 @@ wire_enum!(PeerMessage, "no such message", {
     80 => Lease(said),
     90 => Pair(report),
     95 => Demote { node },
+    100 => AskReceipt,
+    101 => Receipt,
+    102 => Slowness(report),
 });
 
+wire_struct!(SlownessReport { sync_ms, pause_ms, is_disk_hung, quiet_ms });
 wire_struct!(PairReport { is_set, register, is_stuck });
 
 wire_enum!(LeaseMessage, "no such message about leases", {

@@ -32,6 +32,7 @@ pub fn seen_from_here(told: RejectReason, hello: &Hello) -> RejectReason {
         | RejectReason::NoSecret
         | RejectReason::NoTls // detected before the handshake
         | RejectReason::ShuttingDown
+        | RejectReason::Starting
         | RejectReason::TooManyConnections { .. } => told,
     }
 }

@@ -93,6 +93,7 @@ fn a_swap_needs_the_present_record_and_survives_a_restart_over_any_transport() {
         assert_eq!(swap(client, 1, "", "a").unwrap(), "a");
         assert_eq!(swap(client, 1, "", "b").unwrap(), "a");
         assert_eq!(read(client, 2).unwrap(), "");
+        assert_eq!(client.probe(), crate::replica::Probe::Passed, "{way}");
         drop(arbiter);
         let _arbiter = site.start();
         assert_eq!(swap(client, 1, "a", "c").unwrap(), "c", "the dead connection is replaced");

@@ -27,6 +27,7 @@ use super::{Common, Jobs};
 use crate::UserRole;
 use crate::calls::{CallHandle, Client, Departure};
 use crate::client_id::ClientId;
+use crate::clients::Dated;
 use crate::error::OutcomeError;
 use crate::fresh::{FreshError, Freshness};
 use crate::limits::LIMIT_MAX;
@@ -34,7 +35,7 @@ use crate::procedure::{CallError, CallRequest};
 use crate::rights::{AUDIT, Caller, Denied, REVOKED_CLASS, described_change};
 use crate::slot::{CommitSlot, FreshSlot, Slot};
 use crate::transport::Line;
-use crate::wire::guest::{Answer, Change, FromGuest, FromNode, Request, Standing};
+use crate::wire::guest::{Answer, Change, FromGuest, FromNode, Request};
 
 /// A client with more requests under way is dropped. With more reserved ids it loses the oldest.
 const REQUESTS_MAX: usize = 2048;
@@ -67,7 +68,7 @@ pub(super) struct Requests {
     /// Shared with the checker, which submits a commit even if its guest has left meanwhile.
     reserved: Arc<Reserved>,
     pub(super) backlog: Arc<Backlog>,
-    ping: Option<(u64, Arc<Slot<Standing>>)>,
+    ping: Option<(u64, Arc<Slot<Dated>>)>,
     /// Only a client's first refusal is logged, so that it cannot flood the log.
     was_denied: bool,
     /// The node's progress when the client was last told of it, and the time then.
@@ -207,9 +208,10 @@ impl Requests {
             }
         }
         if let Some((at_ms, slot)) = &self.ping
-            && let Some(standing) = slot.try_wait()
+            && let Some(Dated { standing, lag_ms }) = slot.try_wait()
         {
-            answers.push(FromNode::Pong(*at_ms, standing));
+            // The client takes this for the time at which the node's data was current.
+            answers.push(FromNode::Pong(at_ms.saturating_sub(lag_ms), standing));
             self.ping = None;
         }
         self.under_way.retain_mut(|(token, awaited)| {

@@ -10,13 +10,14 @@ use quorate_forks::locks::Mutex;
 
 use super::Held;
 use crate::calls::{Alone, CallHandle};
+use crate::clients::Dated;
 use crate::clients::serving::Jobs;
 use crate::clients::{Node, Reservations};
 use crate::error::{ClusterError, OutcomeError};
 use crate::fresh::Freshness;
 use crate::procedure::{CallError, CallRequest, Permit, QueueId};
 use crate::slot::{FreshSlot, Slot};
-use crate::wire::guest::{Change, Standing};
+use crate::wire::guest::Change;
 
 pub(super) struct Standalone {
     held: Arc<Held>,
@@ -50,8 +51,8 @@ impl Node for Standalone {
         self.looks.fetch_add(1, Ordering::Relaxed)
     }
 
-    fn standing(&self, slot: Arc<Slot<Standing>>) {
-        slot.fill(Standing::default());
+    fn standing(&self, slot: Arc<Slot<Dated>>) {
+        slot.fill(Dated::default());
     }
 
     fn fresh(&self, _: Freshness, _: u64, slot: Arc<FreshSlot>) {

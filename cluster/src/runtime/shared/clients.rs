@@ -12,12 +12,13 @@ use quorate_engine::{
 use super::super::command::Command;
 use super::Shared;
 use crate::calls::CallHandle;
+use crate::clients::Dated;
 use crate::clients::{Node, Reservations};
 use crate::error::{ClusterError, OutcomeError};
 use crate::fresh::Freshness;
 use crate::procedure::{CallError, CallRequest, Permit};
 use crate::slot::{CommitSlot, FreshSlot, Slot};
-use crate::wire::guest::{Change, Standing};
+use crate::wire::guest::Change;
 
 impl Node for Shared {
     fn has_ended(&self) -> bool {
@@ -36,7 +37,7 @@ impl Node for Shared {
         self.excused_ms.load(Ordering::Relaxed) + self.dequeued.load(Ordering::Relaxed)
     }
 
-    fn standing(&self, slot: Arc<Slot<Standing>>) {
+    fn standing(&self, slot: Arc<Slot<Dated>>) {
         self.tell(Command::Standing(slot));
     }
 

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use quorate_consensus::Arbitration;
-use quorate_replica::replica::{ArbiterAnswer, ArbiterRequest, Input, Record};
+use quorate_replica::replica::{ArbiterAnswer, ArbiterRequest, Input, Probe, Record};
 
 use super::PairEvent;
 use crate::gray::Gray;
@@ -59,6 +59,8 @@ pub(crate) struct Call {
     request: ArbiterRequest,
     /// Its node gets an error, whatever becomes of it.
     has_failed: bool,
+    /// The large packets of its probe were dropped.
+    has_lost_probe: bool,
 }
 
 impl Default for Way {
@@ -136,7 +138,14 @@ impl World {
             self.digest.add(&[], new);
             self.check_readable_record(slot, new)?;
         }
-        let mut call = Call { slot, life: self.lives[slot], arbiter, request, has_failed: false };
+        let mut call = Call {
+            slot,
+            life: self.lives[slot],
+            arbiter,
+            request,
+            has_failed: false,
+            has_lost_probe: false,
+        };
         let (mut wait, now, is_calm) = (self.time_to_arbiter(), self.now, self.calm);
         let pair = self.pair_mut();
         pair.ways[slot].swaps += u32::from(call.request.swap.is_some());
@@ -174,7 +183,11 @@ impl World {
             self.swapped(&call, &content)?;
         }
         if !call.has_failed {
-            let wait = self.time_to_arbiter() + self.gray.lateness_ms(slot);
+            call.has_lost_probe = call.request.is_probe && self.gray.fails_probes(slot);
+            let lost_ms = if call.has_lost_probe { CALL_LIMIT_MS } else { 0 };
+            let wait = self.time_to_arbiter() + self.gray.lateness_ms(slot) + lost_ms;
+            let (until, pair) = (self.now + lost_ms, self.pair_mut());
+            pair.troubled_until = pair.troubled_until.max(until);
             self.after(wait, Event::Pair(PairEvent::Answer(call, Ok(content))));
         }
         Ok(())
@@ -210,7 +223,10 @@ impl World {
         let text = || content.as_ref().map(|content| String::from_utf8_lossy(content));
         self.note(|| format!("arbiter {} -> {slot} {:?}", call.arbiter, text()));
         let unix_ms = START_MS + self.now;
-        self.step(slot, Input::Arbiter(ArbiterAnswer { token, content, unix_ms, random }))
+        let has_passed = content.is_ok() && !call.has_lost_probe;
+        let probe = if has_passed { Probe::Passed } else { Probe::Failed };
+        let probe = call.request.is_probe.then_some(probe);
+        self.step(slot, Input::Arbiter(ArbiterAnswer { token, content, probe, unix_ms, random }))
     }
 
     fn swapped(&mut self, call: &Call, content: &[u8]) -> Result<(), String> {

@@ -1,4 +1,5 @@
-//! Trials in which the wrong node must not go on: a slow entry, and a revocation.
+//! Trials in which the wrong node must not go on: a slow entry, large packets that are dropped in
+//! one direction, and a revocation.
 
 use quorate_consensus::{Core, NodeId, Role};
 use quorate_replica::replica::Input;
@@ -6,7 +7,8 @@ use quorate_replica::replica::Input;
 use super::arbiter::CALL_LIMIT_MS;
 use super::slips::WATCH_MS;
 use super::trials::{Blow, FAILOVER_MS};
-use crate::gray::STALL_MS;
+use crate::gray::{Gray, STALL_MS};
+use crate::health::ANSWER_MS;
 use crate::world::World;
 
 /// How long the sound node cannot reach the arbiter after a revocation, ms. It would lose a race.
@@ -29,6 +31,19 @@ impl World {
             return Err(format!("a slow entry was taken for a stall: {}", self.describe()));
         }
         self.commit_within(FAILOVER_MS).map(drop)
+    }
+
+    /// The first voter's machine cannot send or receive large packets. The other one must commit.
+    pub(super) fn drop_one_way(&mut self, [sick, sound]: [usize; 2]) -> Result<(), String> {
+        let gray = *self.pair_mut().rng.pick(&Gray::ONE_WAY);
+        let usual_ms = std::mem::replace(&mut self.mix.transaction_every_ms, 30);
+        self.deal(Blow::Gray(gray), [sick, sound], 0)?;
+        self.go_on(ANSWER_MS + 2 * STALL_MS)?;
+        self.mix.transaction_every_ms = usual_ms;
+        if self.winner_first([sick, sound]) == Some([sick, sound]) {
+            return Err(format!("{gray:?}: the sick node {sick} has won: {}", self.describe()));
+        }
+        Ok(())
     }
 
     /// The first voter's certificate is revoked, by a request at either node. The handshake then

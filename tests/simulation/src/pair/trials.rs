@@ -24,6 +24,9 @@ const AFTERMATH_MS: u64 = 6_000;
 /// The promised time until a node commits again, by the slowest clock, ms.
 pub(super) const FAILOVER_MS: u64 = 1_000;
 
+/// A stalled follower probes the arbiter, and leaves the claim to its leader for a moment, ms.
+const FOLLOWER_MS: u64 = 500;
+
 /// The messages and the syncs that may follow each other until then.
 const HOPS: u64 = 10;
 
@@ -109,7 +112,8 @@ impl World {
         let are_synced = self.mix.is_sync && voters.iter().all(|slot| self.has_disk(*slot));
         let oldest = self.release_between(voters[0], voters[1]);
         self.report.upgrades.mixed_trials += u64::from(oldest < Release::Current);
-        match self.pair_mut().rng.below(20) {
+        match self.pair_mut().rng.below(23) {
+            20.. if oldest == Release::Current && !self.mix.harsh => self.drop_one_way(voters)?,
             17 if !self.mix.harsh => self.pass_slow_entry(voters)?,
             18..=19 if oldest >= Release::Fifth => self.revoke(voters)?,
             0 => self.do_without_arbiter(voters)?,
@@ -157,7 +161,7 @@ impl World {
         blows.extend(OF_LINKS);
         // Surviving a half-broken machine needs tentative claims and reports of progress.
         if self.release_between(victim, other) >= Release::Fifth {
-            blows.extend(Gray::ALL.map(Blow::Gray));
+            blows.extend(Gray::OLDER.map(Blow::Gray));
         }
         blows.extend(self.has_disk(other).then_some(Blow::Blackout));
         blows.extend(self.has_disk(victim).then_some(Blow::HungDisk));
@@ -177,7 +181,7 @@ impl World {
             Blow::Restart => FAILOVER_MS + self.backlog_ms(voters, 0),
             Blow::Gray(Gray::Mute) => FAILOVER_MS,
             Blow::Gray(Gray::Late) => FAILOVER_MS + 4 * LATE_MS + self.backlog_ms(voters, LATE_MS),
-            Blow::Gray(_) => FAILOVER_MS + STALL_MS,
+            Blow::Gray(_) => FAILOVER_MS + STALL_MS + FOLLOWER_MS,
             _ => FAILOVER_MS,
         };
         let delays_ms = HOPS * (self.mix.delay_ms + self.mix.sync_ms);

@@ -161,6 +161,7 @@ impl World {
             is_taken
         });
         outputs.splice(..0, early);
+        outputs.iter().for_each(|output| process.watch.note_output(now, output));
         let has_ended = outputs.iter().any(|output| matches!(output, Output::Finished(_)));
         if has_ended || process.keeping.is_some() {
             self.hear(slot, &outputs, has_ended)?;

@@ -8,6 +8,9 @@
 //! in turn. A peer that follows a leader then asks for the lead, as an operator would. Nodes of
 //! earlier releases ignore the first message and obey the second.
 //!
+//! A follower that is stalled (`stalls`) asks in the same way. If it is stalled under the next
+//! leader too, the fault is its own, and it asks no more.
+//!
 //! Each change of leader stops commits for a moment, and in some networks no node reaches all
 //! others. So these rules keep the lead from going round:
 //!
@@ -18,6 +21,7 @@
 use std::collections::BTreeSet;
 
 use quorate_consensus::{Identity, Term, Ticks};
+use quorate_planted::plant;
 
 use super::super::message::PeerMessage;
 use super::super::node::{Ending, Node};
@@ -49,6 +53,9 @@ pub(super) struct Bridge {
     asked: Option<(Identity, Ticks)>,
     /// The term in which it knows a leader, and since when.
     led_since: Option<(Term, Ticks)>,
+    /// The first leader under which it was stalled, and when it was last stalled under any.
+    failed_leader: Option<Identity>,
+    stalled_at: Ticks,
     requests: Option<Requests>,
 }
 
@@ -80,16 +87,42 @@ impl Member {
         bridge.leaderless_since = is_leaderless.then(|| bridge.leaderless_since.unwrap_or(now));
         let asked = bridge.asked;
         let is_due = asked.is_none_or(|(_, at)| now >= at + ASK_EVERY_MS);
-        if !is_due || !self.is_stranded(node) || node.ending != Ending::No {
+        if !is_due || node.ending != Ending::No {
             return;
         }
-        let mut voters = self.linked_members(node);
+        let mut voters = if self.is_stranded(node) {
+            self.linked_members(node)
+        } else if let Some(leader) = self.leader_that_stalls(node) {
+            self.other_leaders(node, leader)
+        } else {
+            return;
+        };
         voters.retain(|peer| self.core.config().rank_of(*peer) > 0);
         let next = voters.iter().find(|peer| asked.is_none_or(|(last, _)| **peer > last));
         if let Some(&peer) = next.or(voters.first()) {
             self.bridge.asked = Some((peer, now));
             node.send(peer, PeerMessage::Transfer { to: peer.node });
         }
+    }
+
+    /// The leader, if this follower is stalled and another leader may help.
+    fn leader_that_stalls(&self, node: &Node) -> Option<Identity> {
+        let leader = self.core.leader().filter(|_| !self.is_leading())?;
+        self.view(node).own_stall()?;
+        plant!(node.settings, StalledNodeKeepsLeader, return None);
+        // A new leader would have to begin an image again.
+        let is_catching_up = !self.has_arrived() || self.transfers.is_receiving();
+        (self.has_settled_leader(node) && !is_catching_up).then_some(leader)
+    }
+
+    fn other_leaders(&mut self, node: &Node, failed: Identity) -> BTreeSet<Identity> {
+        let bridge = &mut self.bridge;
+        bridge.failed_leader.take_if(|_| node.now >= bridge.stalled_at + QUIET_MS);
+        bridge.stalled_at = node.now;
+        let is_first = *bridge.failed_leader.get_or_insert(failed) == failed;
+        let mut others = self.linked_members(node);
+        others.retain(|peer| is_first && *peer != failed);
+        others
     }
 
     /// A stranded member asks this node to take the lead.
@@ -113,9 +146,13 @@ impl Member {
         }
     }
 
-    fn is_fit_to_lead(&self, node: &Node) -> bool {
+    fn has_settled_leader(&self, node: &Node) -> bool {
         let is_settled = |(term, since)| term == self.core.term() && node.now >= since + SETTLED_MS;
         self.bridge.led_since.is_some_and(is_settled)
+    }
+
+    fn is_fit_to_lead(&self, node: &Node) -> bool {
+        self.has_settled_leader(node)
             && self.core.may_campaign()
             && !self.core.is_reserve(node.identity())
             && self.may_commit(node)

@@ -13,7 +13,8 @@
 //! | `leading`, `deferred`, `calls`, `turns`, `under_way` | the leader certifies and logs them |
 //! | `log`, `storing`, `work`, `digests`, `loss` | entries are stored, applied and compared |
 //! | `reads`, `arrival`, `transfer` | fresh reads, and catching up |
-//! | `succession`, `bridge`, `reach`, `ranks`, `stalls` | who should lead, and why none can |
+//! | `succession`, `bridge`, `slowness` | who should lead |
+//! | `reach`, `ranks`, `stalls` | why this node cannot commit |
 //!
 //! Invariants (`invariants` checks these and the parts' after every step, as far as that is cheap):
 //!
@@ -45,6 +46,7 @@ mod reads;
 mod requests;
 mod schema_change;
 mod shortage;
+mod slowness;
 mod stalls;
 mod storing;
 mod succession;
@@ -67,6 +69,7 @@ use super::holders::Holders;
 use super::leases::Leases;
 use super::member_list::MemberList;
 use super::membership::Membership;
+use super::message::PeerMessage::{AskReceipt, Receipt, Slowness, Working};
 use super::message::{Genesis, PeerMessage, Request, Standing};
 use super::node::{Node, SendEarly};
 use super::pair::Pairing;
@@ -90,6 +93,8 @@ use losers::Losers;
 use operators::Operators;
 use reads::Reads;
 use requests::REPEATED_MAX;
+use slowness::Pacing;
+use stalls::Lag;
 use succession::Succession;
 use transfer::Transfers;
 pub(super) use transfer::{KEEP_MS, ReceivedImage, Receiving, receive_piece};
@@ -123,6 +128,8 @@ pub(super) struct Member {
     succession: Succession,
     pairing: Pairing,
     stalls: Stalls,
+    lag: Lag,
+    pacing: Pacing,
     reads: Reads,
     leases: Leases,
     everywhere: Everywhere,
@@ -248,6 +255,8 @@ impl Member {
             succession: Succession::default(),
             pairing: Pairing::new(node.now),
             stalls: Stalls::default(),
+            lag: Lag::new(node.now),
+            pacing: Pacing::default(),
             reads: Reads::default(),
             everywhere: Everywhere::default(),
             losers: Losers::default(),
@@ -381,7 +390,7 @@ impl Member {
     pub(super) fn link_broke(&mut self, node: &mut Node, peer: Identity) {
         self.membership.link_broke(peer);
         self.pairing.link_broke(peer, node.now);
-        self.stalls.link_broke(peer);
+        self.stalls.link_broke(&self.core, peer);
         node.demotion.link_broke([node.identity().node, peer.node]);
         self.reads.link_broke(peer);
         self.leases.link_broke(peer);
@@ -448,7 +457,7 @@ impl Member {
             PeerMessage::Transfer { to } => self.hand_over(node, to),
             PeerMessage::Demote { node: demoted } => node.demotion.begin(demoted, node.now),
             PeerMessage::Diskless => Self::told_diskless(node, from),
-            PeerMessage::Working => self.told_working(node, from),
+            Working | AskReceipt | Receipt | Slowness(_) => self.hear_pace(node, from, &message),
             PeerMessage::AskApplied { index } => self.applied_asked(node, from, index),
             PeerMessage::Applied { index } => self.applied_told(node, from, index),
             PeerMessage::Digest { epoch, entry, digest } => {
@@ -541,6 +550,9 @@ impl Member {
             node.start(job);
         }
         if is_iteration_over {
+            if self.stalls.is_look_due(node.now) {
+                self.look_at_stalls(node);
+            }
             self.attend_pair(node);
         }
         self.take_deferred(node);

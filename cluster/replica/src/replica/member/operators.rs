@@ -1,7 +1,7 @@
 //! Operators' requests to this node: changes of the member list, which travel like transactions,
 //! and transfers of leadership.
 
-use quorate_consensus::{Input as CoreInput, NodeId, Ticks};
+use quorate_consensus::{Identity, Input as CoreInput, NodeId, Ticks};
 use quorate_engine::Index;
 
 use super::super::member_list::MemberListChange;
@@ -196,19 +196,14 @@ impl Member {
     }
 
     fn begin_handover(&mut self, node: &mut Node, token: u64, to: NodeId) {
-        let config = &self.core.config().current;
-        let voter = config.iter().any(|m| m.identity.node == to && m.rank > 0);
         let error = if node.member_list.rank(to).is_none() {
             Some(AdminError::UnknownNode { node: to })
         } else if self.operators.handover.is_some() {
             Some(AdminError::Busy)
         } else if !self.core.connected_quorum() {
             Some(AdminError::NoQuorum { reason: self.why_no_quorum(node) })
-        } else if !voter {
-            let reason = "it currently has no vote".to_string();
-            Some(AdminError::CannotLead { node: to, reason })
         } else {
-            self.why_reserve(node, to).map(|reason| AdminError::CannotLead { node: to, reason })
+            self.why_cannot_lead(node, to).map(|reason| AdminError::CannotLead { node: to, reason })
         };
         if let Some(error) = error {
             return node.admin_refused(token, error);
@@ -218,6 +213,30 @@ impl Member {
         self.operators.handover = Some(Handover { token, to, asked_at: node.now, give_up_at });
         self.ask_for_handover(node);
         self.note_handover(node);
+    }
+
+    /// Why a transfer to this node would fail, and only hold up commits.
+    pub(super) fn why_cannot_lead(&self, node: &Node, to: NodeId) -> Option<String> {
+        let Some(voter) = self.voter_of(to) else {
+            return Some("it currently has no vote".to_owned());
+        };
+        if self.core.leader() == Some(voter) {
+            return self.why_reserve(node, to);
+        }
+        let is_own_disk_hung = voter == node.identity() && self.core.is_disk_overdue();
+        let has_trouble = node.disk_troubles().any(|(ill, _)| ill == to);
+        if is_own_disk_hung || has_trouble || node.has_hung_disk(to) {
+            return Some("its disk is not accepting writes".to_owned());
+        }
+        if self.is_silent(node, voter) {
+            return Some("it does not answer. Check whether its process is paused".to_owned());
+        }
+        self.why_reserve(node, to)
+    }
+
+    fn voter_of(&self, id: NodeId) -> Option<Identity> {
+        let mut members = self.core.config().current.iter();
+        members.find(|it| it.identity.node == id && it.rank > 0).map(|it| it.identity)
     }
 
     /// Repeats the request, which may be lost, and answers when the target leads or time is up.
@@ -242,9 +261,7 @@ impl Member {
 
     /// An operator wants another node to lead.
     pub(super) fn hand_over(&mut self, node: &mut Node, to: NodeId) {
-        let voter = self.core.config().current.iter().find(|m| m.identity.node == to && m.rank > 0);
-        let to = voter.map(|member| member.identity);
-        if let Some(to) = to.filter(|to| !self.core.is_reserve(*to)) {
+        if let Some(to) = self.voter_of(to).filter(|_| self.why_cannot_lead(node, to).is_none()) {
             self.drive(node, CoreInput::TransferLeadership { to });
         }
     }

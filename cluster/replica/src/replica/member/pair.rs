@@ -29,6 +29,7 @@ impl Member {
         for effect in self.pairing.settle(&view!(self, node), claims) {
             match effect {
                 Effect::AskArbiter(new) => node.ask_arbiter(self.genesis.cluster_id, new),
+                Effect::ProbeArbiter => node.probe_arbiter(self.genesis.cluster_id),
                 Effect::Report(peer, report) => {
                     let link = node.links.entry(peer.node);
                     link.and_modify(|link| link.pair.note_told(report, node.now));

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_consensus::{Identity, Member as ConfigMember, NodeId};
+use quorate_consensus::{Identity, Member as ConfigMember, NodeId, Ticks};
 
 use super::super::node::Node;
 use super::super::pair;
@@ -12,6 +12,9 @@ use crate::reason::{Nodes, QuorumReason};
 
 /// The trouble of a disk that reports no error.
 const LEFT_BEHIND: &str = "a write is overdue, and the node has fallen behind the others";
+
+/// A peer is silent when this much of its reports is missing, beyond an election's time, ms.
+const SILENT_MS: Ticks = 3 * super::slowness::REPORT_MS;
 
 impl Member {
     /// Why nothing can be committed from here.
@@ -57,6 +60,22 @@ impl Member {
         let is_full = node.persisted < self.persisted_before || self.core.is_far_ahead_of_disk();
         let is_behind = node.disk_trouble.is_some() && is_full;
         !is_behind && self.core.config().is_quorum(stores)
+    }
+
+    /// Whether a linked peer has stopped answering. Its link stays up for seconds longer.
+    pub(super) fn is_silent(&self, node: &Node, peer: Identity) -> bool {
+        let answered_at = self.core.progress(peer).map(|progress| progress.last_heard);
+        let heard_at = answered_at.or(node.slowness_of(peer.node).map(|(_, at)| at));
+        heard_at.is_some_and(|at| node.now >= at + SILENT_MS + self.core.election_time())
+    }
+
+    /// Whether this node has no leader, and the peers that answer are too few to elect one. A
+    /// pair's arbiter decides that for itself.
+    pub(in super::super) fn lacks_answers(&self, node: &Node) -> bool {
+        let config = self.core.config();
+        self.core.leader().is_none()
+            && config.arbiter.is_none()
+            && !config.is_quorum(|who| reaches(node, who) && !self.is_silent(node, who))
     }
 
     /// The obstacle between this node and a leader with a quorum.

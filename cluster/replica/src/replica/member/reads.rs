@@ -389,7 +389,9 @@ impl Member {
         if !self.reads.is_asking() {
             return;
         }
+        // After a pause of its own, this node gives its peers time to connect again.
         if self.core.leader().is_none()
+            && !node.slowness.is_waking(node.now)
             && !self.has_quorum_as_pair(node, self.core.connected_quorum())
         {
             let reason = self.reach(node);

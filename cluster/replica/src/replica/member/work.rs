@@ -172,7 +172,7 @@ impl Member {
         if self.core.leader() == Some(from) {
             self.count_time(node, node.now.saturating_sub(2 * TELL_MS)..node.now);
         } else {
-            self.excuse(from);
+            self.stalls.excuse(from);
         }
     }
 

@@ -3,6 +3,8 @@
 //!
 //! * A node **claims** when its peer is gone, silent, stalled (`stalls`) or unable to store, or
 //!   needs a state transfer. Meanwhile its requests wait, as during an election.
+//! * A stall does not show which machine is at fault. So a node first **probes** the arbiter with
+//!   large packets. If they fail, a leader claims late, and a follower not at all.
 //! * A claim is **tentative** until its node has read it, and the peer takes it over if it stays
 //!   so. Beside an older release a node claims in one step, as that release does.
 //! * Each node tells the other which register it has read. The leader **registers** the pair, by
@@ -21,6 +23,7 @@ mod status;
 use quorate_consensus::{Content, Core, Identity, Input as CoreInput, Ticks};
 use quorate_planted::plant;
 
+use super::api::Probe;
 use super::member::ROUND_MS;
 use super::message::PairReport;
 use super::node::{Ending, Node};
@@ -42,6 +45,13 @@ const RESERVE_MS: Ticks = 100;
 /// How long a tentative claim of the peer is left alone, ms. Each step needs a round trip to the
 /// arbiter, so if both nodes hear it, this keeps them from replacing each other's marks in turn.
 const TAKE_OVER_MS: Ticks = 200;
+
+/// How much later than its leader a stalled follower claims, ms. The leader has the newer log.
+const FOLLOWER_MS: Ticks = 300;
+
+/// How long a stalled leader leaves the claim to its peer if its own probe fails, ms. The fault may
+/// be in the arbiter's network, so it must claim in the end.
+const SICK_MS: Ticks = 5_000;
 
 /// How often a pair with a leader is looked at, and how often its nodes repeat their reports, ms.
 const LOOK_MS: Ticks = 200;
@@ -67,6 +77,8 @@ pub(crate) struct Pairing {
 pub(super) enum Effect {
     /// Read the arbiter's register, or swap this record into it.
     AskArbiter(Option<Record>),
+    /// Read it with large packets.
+    ProbeArbiter,
     /// Send this report, and note that in the link.
     Report(Identity, PairReport),
 }
@@ -128,7 +140,9 @@ impl Pairing {
             let new = next_record(view, claims, self.has_marked);
             let own = Some(view.node.identity().node);
             self.has_marked |= claims && new.is_some_and(|new| new.claimant == own);
-            if new.is_some() || self.wants_to_read(view, claims) {
+            if new.is_none() && !claims && wants_probe(view) {
+                out.push(Effect::ProbeArbiter);
+            } else if new.is_some() || self.wants_to_read(view, claims) {
                 out.push(Effect::AskArbiter(new));
             }
         }
@@ -168,7 +182,7 @@ impl Pairing {
         let Some(peer) = peer(view) else { return false };
         // Nothing would be committed until the peer has the whole state.
         let needs_image = core.progress(peer).is_some_and(|it| it.needs_image);
-        if needs_image || is_stuck_peer(view, peer) || view.is_stalled(peer) {
+        if needs_image || is_stuck_peer(view, peer) || claims_for_stall(view, peer) {
             return true;
         }
         // A win is used even if the peer is back. Otherwise the pair would need a new generation,
@@ -212,6 +226,29 @@ pub(super) fn next_input(view: &View<'_>, claims: bool) -> Option<CoreInput> {
         _ if !core.has_committed_in_term() || core.pending_config() => None,
         _ => Some(CoreInput::ProposeArbiter { register: wanted_register(view)?.into() }),
     }
+}
+
+/// Whether the pair is stalled, and this node's machine does not seem to be the cause.
+fn claims_for_stall(view: &View<'_>, peer: Identity) -> bool {
+    let Some(stalled_ms) = view.stalled_with(peer) else { return false };
+    let is_follower = view.core.leader() == Some(peer);
+    plant!(view.node.settings, SickNodeClaims, return !is_follower);
+    // A follower of an older release never claims for a stall, so waiting for it would be in vain.
+    if !is_follower && !view.node.peers.watches_own_progress(peer.node) {
+        return true;
+    }
+    match view.node.register.probe_within(view.node.now, stalled_ms) {
+        Some(Probe::Passed) => !is_follower || stalled_ms >= FOLLOWER_MS,
+        Some(Probe::Unsupported) => !is_follower,
+        Some(Probe::Failed) | None => !is_follower && stalled_ms >= SICK_MS,
+    }
+}
+
+fn wants_probe(view: &View<'_>) -> bool {
+    let register = &view.node.register;
+    let stalled_ms = peer(view).and_then(|peer| view.stalled_with(peer));
+    let probe = stalled_ms.map(|stalled_ms| register.probe_within(view.node.now, stalled_ms));
+    matches!(probe, Some(None | Some(Probe::Failed))) && view.core.config().arbiter.is_some()
 }
 
 /// The link of a peer that has fallen silent stays up for seconds.

@@ -13,7 +13,7 @@ use std::cmp::Ordering;
 use quorate_consensus::{Arbitration, Ticks};
 use quorate_planted::plant;
 
-use super::api::{ArbiterAnswer, ArbiterRequest, Output};
+use super::api::{ArbiterAnswer, ArbiterRequest, Output, Probe};
 use super::node::Node;
 use super::{Replica, Stage, as_text, pair};
 use crate::logging::warn;
@@ -79,6 +79,8 @@ pub(super) struct Register {
     /// The time of day at tick 0, ms.
     unix_base_ms: Option<u64>,
     overruling: Option<Overruling>,
+    /// The outcome of the last probe, and when it came.
+    probed: Option<(Probe, Ticks)>,
 }
 
 impl Register {
@@ -98,6 +100,13 @@ impl Register {
 
     pub(super) fn is_write_due(&self, now: Ticks) -> bool {
         self.written_at.is_none_or(|at| now >= at + WRITE_EVERY_MS)
+    }
+
+    /// The outcome of the last probe, if that belongs to a stall of this length.
+    pub(super) fn probe_within(&self, now: Ticks, stalled_ms: Ticks) -> Option<Probe> {
+        // A stall leaves out the moments without a link.
+        let (probe, at) = self.probed?;
+        (now <= at + stalled_ms + READ_EVERY_MS).then_some(probe)
     }
 
     pub(super) fn is_overruling(&self) -> bool {
@@ -133,14 +142,24 @@ impl Register {
 impl Node {
     /// Reads the register of this cluster, or swaps its last known content for `new`.
     pub(super) fn ask_arbiter(&mut self, cluster_id: u128, new: Option<Record>) {
+        let request = self.next_request(cluster_id, new);
+        self.output(Output::AskArbiter(request));
+    }
+
+    /// Reads the register, and finds out whether large packets pass.
+    pub(super) fn probe_arbiter(&mut self, cluster_id: u128) {
+        let request = ArbiterRequest { is_probe: true, ..self.next_request(cluster_id, None) };
+        self.output(Output::AskArbiter(request));
+    }
+
+    fn next_request(&mut self, cluster_id: u128, new: Option<Record>) -> ArbiterRequest {
         let register = &mut self.register;
         debug_assert!(register.is_idle(self.now), "a second request to the arbiter");
         debug_assert!(new.is_none() || register.found != Found::Unknown, "a blind swap");
         register.token += 1;
         (register.asked_at, register.is_swap) = (Some(self.now), new.is_some());
         let swap = new.map(|new| (register.content.clone(), new.to_bytes()));
-        let request = ArbiterRequest { token: register.token, cluster_id, swap };
-        self.output(Output::AskArbiter(request));
+        ArbiterRequest { token: register.token, cluster_id, swap, is_probe: false }
     }
 
     fn hear_arbiter(&mut self, cluster_id: u128, content: Vec<u8>) {
@@ -252,6 +271,7 @@ impl Replica {
         register.answered_at = Some(now);
         register.rests_until = now + REST_MS;
         register.random = answer.random;
+        register.probed = answer.probe.map(|probe| (probe, now)).or(register.probed);
         if register.is_swap {
             register.has_swap_failed = answer.content.is_err();
             register.written_at = answer.content.is_ok().then_some(now);

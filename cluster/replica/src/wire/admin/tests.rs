@@ -95,6 +95,15 @@ fn lease(is_held: bool, n: [u64; 9]) -> crate::health::LeaseStatus {
     crate::health::LeaseStatus { is_held, waits, wait_ms, unleased_reads, stale_reads }
 }
 
+fn starved() -> Vec<crate::slow::Slow> {
+    Vec::from_iter(crate::slow::Slow::of(crate::slow::SlowCause::Pauses, 350, true))
+}
+
+fn guest(name: &str, role: &str, serial: Option<String>, since: u64) -> crate::health::GuestInfo {
+    let (name, role) = (name.to_owned(), role.to_owned());
+    crate::health::GuestInfo { name, role, address: String::new(), serial, since_unix_ms: since }
+}
+
 fn health() -> impl Strategy<Value = NodeHealth> {
     let stuck = |(since_unix_ms, reason)| StorageState::Stuck { since_unix_ms, reason };
     let storage = prop_oneof![
@@ -132,18 +141,14 @@ fn health() -> impl Strategy<Value = NodeHealth> {
                 lease: (n[0] % 2 == 0).then(|| lease(ready, n)),
                 certificates: vec![crate::expiry::Expiry::new(ready, n[4], n[5])],
                 stalled: vec![NodeId(1)],
+                is_stalled: true,
+                slow: starved(),
                 statements: 2,
                 statement_list: vec![statement(&name, &version, ready, n)],
                 workers: 1,
                 worker_list: vec![quorate_engine::WorkerInfo::new(nodes[1], Some(Index(n[0])))],
                 guests: nodes[1],
-                guest_list: vec![crate::health::GuestInfo {
-                    name: name.clone(),
-                    role: version.clone(),
-                    address: String::new(),
-                    serial: misplaced_at.clone(),
-                    since_unix_ms: n[6],
-                }],
+                guest_list: vec![guest(&name, &version, misplaced_at.clone(), n[6])],
                 name,
                 version,
                 phase: Phase::Joining,

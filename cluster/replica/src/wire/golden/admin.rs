@@ -137,6 +137,8 @@ fn health(phase: Phase, role: Role, storage: StorageState) -> NodeHealth {
         workers: 0,
         worker_list: Vec::new(),
         stalled: Vec::new(),
+        is_stalled: false,
+        slow: Vec::new(),
         statements: 0,
         statement_list: Vec::new(),
     }

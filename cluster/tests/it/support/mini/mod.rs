@@ -42,6 +42,7 @@ pub struct Mini {
     pub register: Vec<u8>,
     /// The node whose requests reach the arbiter, and get no answer.
     pub deaf_to_arbiter: Option<usize>,
+    paused: Option<usize>,
     now: u64,
     outputs: Vec<Output>,
 }
@@ -154,6 +155,7 @@ impl Mini {
             late: None,
             register: Vec::new(),
             deaf_to_arbiter: None,
+            paused: None,
             now: 0,
             outputs: Vec::new(),
         }
@@ -219,6 +221,7 @@ impl Mini {
             late: None,
             register: Vec::new(),
             deaf_to_arbiter: None,
+            paused: None,
             now: 0,
             outputs: Vec::new(),
         };
@@ -352,6 +355,13 @@ impl Mini {
         }
     }
 
+    /// As `run`, but this node gets no input at all, so it sees the gap in its clock afterwards.
+    pub fn run_while_paused(&mut self, node: usize, ms: u64) {
+        self.paused = Some(node);
+        self.run(ms);
+        self.paused = None;
+    }
+
     /// Runs until the condition holds.
     pub fn run_until(&mut self, what: &str, is_so: impl Fn(&Mini) -> bool) {
         for _ in 0..20_000 {
@@ -402,6 +412,9 @@ impl Mini {
 
     /// Gives a node an input, and handles its outputs.
     pub fn step(&mut self, node: usize, input: Input) {
+        if self.paused == Some(node) {
+            return;
+        }
         let mut outputs = std::mem::take(&mut self.outputs);
         self.nodes[node].replica.step(self.now, input, &mut outputs);
         let mut request = None;
@@ -466,12 +479,13 @@ impl Mini {
 
     /// Does at once what other threads would do after a step.
     fn finish_step(&mut self, node: usize, request: Option<ArbiterRequest>) {
-        if let Some(ArbiterRequest { token, swap, .. }) = request {
+        if let Some(ArbiterRequest { token, swap, is_probe, .. }) = request {
             if let Some((_, new)) = swap.filter(|(expected, _)| *expected == self.register) {
                 self.register = new;
             }
             let (content, now) = (Ok(self.register.clone()), self.now);
-            let answer = ArbiterAnswer { token, content, unix_ms: now, random: now + token };
+            let probe = is_probe.then_some(quorate_replica::replica::Probe::Passed);
+            let answer = ArbiterAnswer { token, content, probe, unix_ms: now, random: now + token };
             if self.deaf_to_arbiter != Some(node) {
                 self.step(node, Input::Arbiter(answer));
             }

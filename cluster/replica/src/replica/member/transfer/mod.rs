@@ -83,6 +83,10 @@ impl Transfers {
         }
     }
 
+    pub(super) fn is_receiving(&self) -> bool {
+        self.receiving.is_some()
+    }
+
     /// True if there is periodic work to do.
     pub(super) fn is_busy(&self) -> bool {
         !self.sending.is_empty() || !self.tails.is_empty() || self.receiving.is_some()
@@ -320,7 +324,7 @@ impl Member {
         image: ImageId,
         pieces: u64,
     ) {
-        self.excuse(from);
+        self.stalls.excuse(from);
         let Some(sending) = self.transfers.sending.get_mut(&from) else { return };
         if sending.id() != image {
             return;

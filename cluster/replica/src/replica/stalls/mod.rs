@@ -8,6 +8,10 @@
 //!
 //! A peer that reports work on its entries is *excused*: a long entry or an image is arriving, or
 //! its own disk or engine is behind. The excuse ends with the link, as those bytes are lost then.
+//!
+//! [`own`] measures in the same way what this node itself is owed.
+
+mod own;
 
 use std::collections::BTreeMap;
 
@@ -17,6 +21,9 @@ use quorate_planted::plant;
 use super::node::Node;
 use super::view::View;
 use super::{Replica, Stage};
+use own::OwnWaits;
+
+pub(super) use own::Stall;
 
 /// A peer is stalled after this long without progress, beyond the time of one election, ms. That
 /// is three of the intervals in which the runtime looks for arriving bytes.
@@ -26,6 +33,7 @@ const STALL_MS: Ticks = 1_500;
 #[derive(Debug, Default)]
 pub(crate) struct Stalls {
     waits: BTreeMap<Identity, Wait>,
+    own: OwnWaits,
     looked_at: Ticks,
     /// For how long this node has led without a break.
     led_ms: Ticks,
@@ -58,6 +66,7 @@ impl Stalls {
             let linked_ms = if node.is_linked(peer) { passed_ms } else { 0 };
             self.waits.entry(peer).or_default().count(node, core, peer, linked_ms);
         }
+        self.own.count(node, core, passed_ms);
         let was_standing_back = self.stands_back();
         self.stands_back_until.take_if(|until| node.now >= *until || follows(core));
         if self.is_in_the_way(node, core) {
@@ -66,6 +75,29 @@ impl Stalls {
             self.waits.values_mut().for_each(|wait| wait.led_ms = 0);
         }
         was_standing_back != self.stands_back()
+    }
+
+    /// A follower gets no tick while heartbeats come, so it also looks after other inputs.
+    pub(super) fn is_look_due(&self, now: Ticks) -> bool {
+        now >= self.looked_at + super::member::ROUND_MS
+    }
+
+    pub(super) fn takes_turn_to_ask(&mut self, now: Ticks) -> bool {
+        self.own.takes_turn_to_ask(now)
+    }
+
+    pub(super) fn note_receipt(&mut self) {
+        self.own.note_receipt();
+    }
+
+    /// A long request of this node has yet to leave.
+    pub(super) fn excuse_requests(&mut self) {
+        self.own.excuse_requests();
+    }
+
+    /// A long message of the leader is arriving.
+    pub(super) fn excuse_entries(&mut self) {
+        self.own.excuse_entries();
     }
 
     pub(super) fn stands_back(&self) -> bool {
@@ -78,8 +110,11 @@ impl Stalls {
         }
     }
 
-    pub(super) fn link_broke(&mut self, peer: Identity) {
+    pub(super) fn link_broke(&mut self, core: &Core, peer: Identity) {
         self.waits.entry(peer).and_modify(|wait| wait.excused_ms = 0);
+        if core.leader() == Some(peer) {
+            self.own.link_to_leader_broke();
+        }
     }
 
     fn of(&self, core: &Core, peer: Identity) -> Ticks {
@@ -101,6 +136,16 @@ impl Stalls {
     fn is_stalled_follower(&self, node: &Node, core: &Core, peer: Identity) -> bool {
         let led_ms = self.waits.get(&peer).map_or(0, |wait| wait.led_ms).max(self.led_ms);
         led_ms >= STALL_MS && core.role() == Role::Leader && self.is_stalled(node, core, peer)
+    }
+
+    /// Whether this node leads, and its entries are neither committed nor on their way to that.
+    fn is_stalled_leader(&self, node: &Node, core: &Core) -> bool {
+        plant!(node.settings, StuckLeaderIsHealthy, return false);
+        let stores = |who: Identity| match who == core.identity() {
+            true => !core.is_disk_overdue(),
+            false => !node.has_hung_disk(who.node) && !self.is_stalled_follower(node, core, who),
+        };
+        self.own.lacks_commits() && !core.config().is_quorum(stores)
     }
 
     /// Whether this node leads, its entries reach no quorum, and the others are one without it.
@@ -148,6 +193,26 @@ impl View<'_> {
     pub(super) fn is_stalled_follower(&self, peer: Identity) -> bool {
         self.stalls.is_stalled_follower(self.node, self.core, peer)
     }
+
+    /// For how long the peer has counted as stalled, or this node with the peer as its leader, ms.
+    pub(super) fn stalled_with(&self, peer: Identity) -> Option<Ticks> {
+        let waited_ms = match self.core.leader() {
+            Some(leader) if leader == peer => self.stalls.own.of_follower(self.node, leader)?.1,
+            _ if self.is_stalled(peer) => self.stall_of(peer),
+            _ => return None,
+        };
+        waited_ms.checked_sub(limit_ms(self.core))
+    }
+
+    /// What this node has waited for so long, without any progress, that it is not ready.
+    pub(super) fn own_stall(&self) -> Option<Stall> {
+        let leader = self.core.leader()?;
+        if !follows(self.core) {
+            return self.stalls.is_stalled_leader(self.node, self.core).then_some(Stall::Commits);
+        }
+        let (stall, waited_ms) = self.stalls.own.of_follower(self.node, leader)?;
+        (waited_ms >= limit_ms(self.core)).then_some(stall)
+    }
 }
 
 impl Replica {
@@ -156,13 +221,27 @@ impl Replica {
         if let Some(link) = self.node.links.get_mut(&peer.node).filter(|it| it.identity == peer) {
             link.is_arriving = true;
         }
+        if let Stage::Member(member) = &mut self.stage {
+            member.note_arriving(peer);
+        }
     }
 
     /// A long message to this peer has yet to leave, because it is being encoded here.
     pub fn note_encoding(&mut self, peer: Identity) {
         if let Stage::Member(member) = &mut self.stage {
-            member.excuse(peer);
+            member.note_encoding(peer);
         }
+    }
+
+    /// True if this node is not ready because its requests, entries or commits make no progress.
+    pub fn is_stalled(&self) -> bool {
+        self.stage.member().is_some_and(|it| it.view(&self.node).own_stall().is_some())
+    }
+
+    /// For how long this node has lacked entries that it knows to be committed, at most, ms.
+    pub fn lag_ms(&self) -> Ticks {
+        plant!(self.node.settings, LagNotCounted, return 0);
+        self.stage.member().map_or(0, |member| member.lag_ms(self.node.now))
     }
 
     /// The connected voters that acknowledge no entries, if this node leads.

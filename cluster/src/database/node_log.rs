@@ -1,0 +1,206 @@
+//! The commits in the log of a stopped node, for undoing a wrong one: listed, or saved up to a log
+//! index. Only commits that the node knew to be final count. Nothing in its directory is changed.
+
+use std::io::Write;
+use std::path::Path;
+
+use quorate_consensus::EntryIndex;
+use quorate_durable::{BackupError, BackupInfo, DurableError, Increment};
+use quorate_engine::{DatabaseParams, Effect, Index, Malformed, WriteSet};
+use quorate_log::Key;
+use quorate_schema::Dictionary;
+use thiserror::Error;
+
+use super::stopped::open_untouched;
+use super::{Database, OpenError, Options};
+use crate::replica::{Logged, Stored};
+use crate::storage::Storage;
+
+/// A stopped node's log, with the state at which it begins.
+#[derive(Debug)]
+pub struct NodeLog {
+    storage: Storage,
+    stored: Stored,
+    database: Database,
+    dictionary: Dictionary,
+    key: Option<Key>,
+}
+
+/// What one commit did.
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum Commit {
+    /// It wrote records of the classes with these names.
+    Writes(Vec<(String, Effect)>),
+    /// It changed the schema.
+    SchemaChange,
+}
+
+/// Why a node's log was not read or saved.
+#[derive(Debug, Error)]
+#[non_exhaustive]
+pub enum NodeLogError {
+    /// The data directory cannot be read.
+    #[error(transparent)]
+    Open(#[from] OpenError),
+    /// The backup cannot be written.
+    #[error(transparent)]
+    Backup(#[from] BackupError),
+    /// The state at that log index is gone.
+    #[error(
+        "no backup was written: this node's log begins after log index {first}, so it cannot go \
+         back to {wanted}"
+    )]
+    TooOld {
+        /// The log index that was asked for.
+        wanted: Index,
+        /// The oldest state that the node has.
+        first: Index,
+    },
+    /// The node has not got that far.
+    #[error(
+        "no backup was written: this node knows of commits only up to log index {last}, not \
+         {wanted}. Check the index, or use another node's data directory"
+    )]
+    Ahead {
+        /// The log index that was asked for.
+        wanted: Index,
+        /// The newest commit that it knows of.
+        last: Index,
+    },
+    /// The increment would have to include a schema change.
+    #[error(
+        "no backup was written: an increment cannot include the schema change at log index {0}"
+    )]
+    SchemaChange(Index),
+}
+
+impl From<DurableError> for NodeLogError {
+    fn from(error: DurableError) -> Self {
+        Self::Open(error.into())
+    }
+}
+
+impl NodeLog {
+    /// Reads the oldest state in a node's data directory.
+    pub fn open(
+        folder: &Path,
+        params: DatabaseParams,
+        key: Option<&Key>,
+    ) -> Result<Self, NodeLogError> {
+        let storage = open_untouched(folder, key)?;
+        let dictionary = storage.dictionary()?;
+        let options = Options::from(params).sweeping(false);
+        let database = Database::open(dictionary.name(), dictionary.clone(), options)?;
+        let stored = storage.rewind(&database.applier())?;
+        Ok(Self { storage, stored, database, dictionary, key: key.cloned() })
+    }
+
+    /// The log index of the oldest state. All commits in the log come after it.
+    pub fn first(&self) -> Index {
+        self.database.applier().applied()
+    }
+
+    /// Shows the commits in order, while `show` returns true.
+    pub fn list(mut self, mut show: impl FnMut(Index, Commit) -> bool) -> Result<(), NodeLogError> {
+        let applier = self.database.applier();
+        self.replay(|index, logged| match logged {
+            Logged::Transaction(bytes) | Logged::Calls(bytes) => {
+                // The applier reports a write set that cannot be decoded.
+                let writes = writes_of(bytes, applier.dictionary()).unwrap_or_default();
+                writes.is_empty() || show(index, Commit::Writes(writes))
+            }
+            Logged::SchemaChange => show(index, Commit::SchemaChange),
+            Logged::Other => true,
+        })
+    }
+
+    /// Writes a backup that ends with the log index `last`, or else with the newest commit. With
+    /// `since` it is an increment. It is encrypted if the data directory is.
+    pub fn save(
+        mut self,
+        since: Option<Index>,
+        last: Option<Index>,
+        to: impl Write,
+    ) -> Result<BackupInfo, NodeLogError> {
+        let first = self.first();
+        let first_entry = self.stored.last;
+        if let Some(wanted) = since.into_iter().chain(last).find(|wanted| *wanted < first) {
+            return Err(NodeLogError::TooOld { wanted, first });
+        }
+        let mut change = None;
+        self.replay(|index, logged| {
+            let is_wanted = last.is_none_or(|last| index <= last);
+            let is_included = is_wanted && since.is_some_and(|since| index > since);
+            if is_included && matches!(logged, Logged::SchemaChange) {
+                change = Some(index);
+            }
+            is_wanted && change.is_none()
+        })?;
+        if let Some(index) = change {
+            return Err(NodeLogError::SchemaChange(index));
+        }
+        let reached = self.database.visible_index();
+        if let Some(wanted) = since.into_iter().chain(last).find(|wanted| *wanted > reached) {
+            return Err(NodeLogError::Ahead { wanted, last: reached });
+        }
+        let written = BackupInfo::sealing(to, self.key.as_ref(), |to| match since {
+            Some(since) => self.write_increment(first_entry, since, to),
+            None => quorate_durable::backup(&self.database, None, to),
+        });
+        Ok(written?)
+    }
+
+    /// Applies the committed log indexes, while `goes_on` returns true for the next.
+    fn replay(
+        &mut self,
+        mut goes_on: impl FnMut(Index, Logged<'_>) -> bool,
+    ) -> Result<(), NodeLogError> {
+        let applier = self.database.applier();
+        let mut has_ended = false;
+        for entry in self.storage.committed_after(self.stored.last) {
+            let entry = entry?;
+            let applied =
+                self.stored.advance_until(&entry, &applier, &self.dictionary, |at, it| {
+                    has_ended = !goes_on(at, it);
+                    !has_ended
+                });
+            applied.map_err(|error| DurableError::of_entry(entry.index.0, error))?;
+            if has_ended {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads the log a second time, since an increment begins with the hash of its last state.
+    fn write_increment(
+        &self,
+        first_entry: EntryIndex,
+        since: Index,
+        to: &mut dyn Write,
+    ) -> Result<BackupInfo, BackupError> {
+        let last = self.database.visible_index();
+        let mut increment = Increment::begin(&self.database, since, to)?;
+        for entry in self.storage.committed_after(first_entry) {
+            let entry = entry.map_err(std::io::Error::other)?;
+            let all = Logged::all_of(&entry).map_err(std::io::Error::other)?;
+            // The transaction at `since` shows a restore that the history is the same.
+            for (index, logged) in all.into_iter().filter(|(at, _)| (since..=last).contains(at)) {
+                match logged {
+                    Logged::Transaction(bytes) => increment.put_transaction(index, bytes)?,
+                    Logged::Calls(bytes) => increment.put_item(index, Some(bytes))?,
+                    Logged::SchemaChange | Logged::Other => increment.put_item(index, None)?,
+                }
+            }
+        }
+        Ok(increment.finish()?)
+    }
+}
+
+fn writes_of(bytes: &[u8], dictionary: &Dictionary) -> Result<Vec<(String, Effect)>, Malformed> {
+    let effects = WriteSet::decode(bytes, dictionary)?.effects().into_iter();
+    let named =
+        effects.filter_map(|(id, effect)| Some((dictionary.class(id)?.name.clone(), effect)));
+    Ok(named.collect())
+}
