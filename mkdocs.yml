@@ -125,6 +125,7 @@ nav:
       - Upgrading from 0.1: operating/upgrading-from-0.1.md
       - Backups: operating/backups.md
       - Failures and repairs: operating/failures.md
+      - Three bad days: operating/bad-days.md
       - Monitoring: operating/monitoring.md
       - TLS: operating/tls.md
       - Encryption at rest: operating/encryption.md
