@@ -57,3 +57,18 @@ def test_what_the_log_cannot_give_is_refused(site: Site) -> None:
     assert "only up to log index" in site.refusal(*save, "--to", 1_000_000)
     assert "Pass --to INDEX instead" in site.refusal(*save, "--since", since)
     assert not (site.folder / "out").exists()
+
+
+def test_an_increment_of_another_history_is_refused_at_any_index(site: Site) -> None:
+    for first in 1, 2:
+        node = single(site)
+        site.environment["QUORATE_NODE"] = node.address
+        site.quorate("query", "CREATE TABLE t (x INTEGER)", f"INSERT INTO t VALUES ({first})")
+        since = newest(site, f"full-{first}")
+        site.quorate("query", "INSERT INTO t VALUES (3)", "INSERT INTO t VALUES (4)")
+        node.stop()
+    del site.environment["QUORATE_NODE"]
+    site.quorate("backup", "save", node.folder, "rest", "--since", since)
+    restore = "rest", "--to", since + 1, "--into"
+    assert "diverges" in site.refusal("backup", "restore", "full-1", *restore, "mixed")
+    site.quorate("backup", "restore", "full-2", *restore, "right")

@@ -68,6 +68,14 @@ pub enum NodeLogError {
         /// The newest commit that it knows of.
         last: Index,
     },
+    /// The increment would end before it begins.
+    #[error("no backup was written: an increment after log index {since} cannot end at {last}")]
+    Backwards {
+        /// The log index after which it was to begin.
+        since: Index,
+        /// The log index at which it was to end.
+        last: Index,
+    },
     /// The increment would have to include a schema change.
     #[error(
         "no backup was written: an increment cannot include the schema change at log index {0}"
@@ -128,8 +136,16 @@ impl NodeLog {
         if let Some(wanted) = since.into_iter().chain(last).find(|wanted| *wanted < first) {
             return Err(NodeLogError::TooOld { wanted, first });
         }
+        if let Some((since, last)) = since.zip(last).filter(|(since, last)| since > last) {
+            return Err(NodeLogError::Backwards { since, last });
+        }
+        let applier = self.database.applier();
+        let mut base_hash = None;
         let mut change = None;
         self.replay(|index, logged| {
+            if since.is_some_and(|since| index == since.next()) {
+                base_hash = Some(applier.state_hash());
+            }
             let is_wanted = last.is_none_or(|last| index <= last);
             let is_included = is_wanted && since.is_some_and(|since| index > since);
             if is_included && matches!(logged, Logged::SchemaChange) {
@@ -144,8 +160,9 @@ impl NodeLog {
         if let Some(wanted) = since.into_iter().chain(last).find(|wanted| *wanted > reached) {
             return Err(NodeLogError::Ahead { wanted, last: reached });
         }
+        let base_hash = base_hash.unwrap_or_else(|| applier.state_hash());
         let written = BackupInfo::sealing(to, self.key.as_ref(), |to| match since {
-            Some(since) => self.write_increment(first_entry, since, to),
+            Some(since) => self.write_increment(first_entry, since, base_hash, to),
             None => quorate_durable::backup(&self.database, None, to),
         });
         Ok(written?)
@@ -178,15 +195,15 @@ impl NodeLog {
         &self,
         first_entry: EntryIndex,
         since: Index,
+        base_hash: u128,
         to: &mut dyn Write,
     ) -> Result<BackupInfo, BackupError> {
         let last = self.database.visible_index();
-        let mut increment = Increment::begin(&self.database, since, to)?;
+        let mut increment = Increment::begin(&self.database, since, base_hash, to)?;
         for entry in self.storage.committed_after(first_entry) {
             let entry = entry.map_err(std::io::Error::other)?;
             let all = Logged::all_of(&entry).map_err(std::io::Error::other)?;
-            // The transaction at `since` shows a restore that the history is the same.
-            for (index, logged) in all.into_iter().filter(|(at, _)| (since..=last).contains(at)) {
+            for (index, logged) in all.into_iter().filter(|(at, _)| since < *at && *at <= last) {
                 match logged {
                     Logged::Transaction(bytes) => increment.put_transaction(index, bytes)?,
                     Logged::Calls(bytes) => increment.put_item(index, Some(bytes))?,

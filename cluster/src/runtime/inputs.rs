@@ -58,7 +58,7 @@ impl Runtime {
                 }
                 LinkEvent::Moved(peer) => {
                     // A machine that was replaced may run again at its old address.
-                    if self.replica.core().is_some_and(|core| core.config().contains(peer)) {
+                    if self.replica.core().is_none_or(|core| core.config().contains(peer)) {
                         self.transport().dial_other_address(peer.node);
                     }
                     continue;

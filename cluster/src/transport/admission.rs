@@ -6,11 +6,11 @@
 use std::cmp::Ordering;
 
 use mio::Token;
-use quorate_consensus::{Identity, NodeId};
+use quorate_consensus::{Identity, NodeId, Ticks};
 use tracing::{info, warn};
 
 use super::connection::Ended;
-use super::link::{Place, slot};
+use super::link::{Link, Place, slot};
 use super::state::{Peer, Route, State};
 use super::{LinkEvent, Transport};
 use crate::error::RejectReason;
@@ -99,7 +99,9 @@ impl Transport {
             && theirs.epoch.compare(ours.epoch) == Some(Ordering::Less);
         let link = self.links.get(theirs.identity.node.0 as usize);
         let is_gone = link.is_some_and(|link| {
-            let is_replaced = link.up && link.peer.is_some_and(|(_, nonce)| nonce != theirs.nonce);
+            let has_other = link.up && link.peer.is_some_and(|(_, nonce)| nonce != theirs.nonce);
+            // A silent one may be the caller's own predecessor.
+            let is_replaced = has_other && self.now < self.heard_on(link) + self.settings.alive_ms;
             is_replaced || link.place == Place::Removed
         });
         match refusal {
@@ -168,13 +170,17 @@ impl Transport {
         if link.peer.is_none_or(|peer| peer == theirs) {
             return Ok(());
         }
-        let tokens = link.tokens.iter().flatten();
-        let heard = tokens.map(|token| self.connections[token].heard).max().unwrap_or(0);
+        let heard = self.heard_on(link);
         if self.now < heard + self.settings.alive_ms {
             self.note_claim(node, theirs.1, heard);
             return Err(RejectReason::DuplicateNode);
         }
         Ok(())
+    }
+
+    fn heard_on(&self, link: &Link) -> Ticks {
+        let tokens = link.tokens.iter().flatten();
+        tokens.map(|token| self.connections[token].heard).max().unwrap_or(0)
     }
 
     /// A hello may be a replay of an earlier one, so it changes no link yet. The caller must first

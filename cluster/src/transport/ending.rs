@@ -111,7 +111,8 @@ impl Transport {
         let interval_ms = self.settings.connect_interval_ms;
         let link = &mut self.links[node.0 as usize];
         let down = link.peer.filter(|_| link.up);
-        if !matches!(ended, Ended::Refused(_)) {
+        link.dial_refusal = if let Ended::Refused(reason) = ended { Some(*reason) } else { None };
+        if link.dial_refusal.is_none() {
             link.forget_start();
         }
         if down.is_none() {

@@ -26,9 +26,17 @@ use crate::replica::Channel;
 /// The pause between two inquiries at one address, ms.
 const EVERY_MS: Ticks = 1_000;
 
-/// The inquiries after one node: at its listed address, and at that of the settings.
+/// How long a node asks back before it follows a caller into a newer epoch, ms.
+const ASK_BACK_MS: Ticks = 500;
+
+/// The inquiries after one node.
 #[derive(Debug)]
-pub(super) struct Inquiries([Inquiry; 2]);
+pub(super) struct Inquiries {
+    /// At its listed address, and at that of the settings.
+    both: [Inquiry; 2],
+    /// When the node first called from a newer epoch.
+    called_at: Option<Ticks>,
+}
 
 #[derive(Debug, Default)]
 struct Inquiry {
@@ -43,12 +51,13 @@ impl Inquiries {
     /// nodes of an old epoch have elected a leader.
     pub(super) fn new(dials: bool, now: Ticks) -> Self {
         let due_at = if dials { now + EVERY_MS } else { now };
-        Self([(); 2].map(|()| Inquiry { due_at, ..Inquiry::default() }))
+        Self { both: [(); 2].map(|()| Inquiry { due_at, ..Inquiry::default() }), called_at: None }
     }
 
     /// A link that merely broke is back before an inquiry could tell anything.
     pub(super) fn put_off(&mut self, now: Ticks) {
-        for inquiry in &mut self.0 {
+        self.called_at = None;
+        for inquiry in &mut self.both {
             inquiry.due_at = now + EVERY_MS;
         }
     }
@@ -58,7 +67,7 @@ impl Link {
     /// Whether the node itself has refused this one, so that its address is right.
     fn is_refused_by_its_node(&self) -> bool {
         use RejectReason::{NoSecret, NoTls, OtherCluster, SelfConnection, WrongNode};
-        self.refusal.is_some_and(|it| {
+        self.dial_refusal.is_some_and(|it| {
             !matches!(
                 it,
                 NoSecret | NoTls | OtherCluster { .. } | SelfConnection | WrongNode { .. }
@@ -89,17 +98,31 @@ impl Transport {
     pub(super) fn next_inquiry(&self) -> Ticks {
         let mut next = NEVER;
         for (node, link) in (0..).map(NodeId).zip(&self.links).filter(|(_, link)| !link.up) {
-            for (address, inquiry) in self.addresses_to_ask(node).iter().zip(&link.inquiries.0) {
+            for (address, inquiry) in self.addresses_to_ask(node).iter().zip(&link.inquiries.both) {
                 next = if address.is_some() { next.min(inquiry.due_at) } else { next };
             }
         }
         next
     }
 
+    /// Whether to follow a caller into its newer epoch yet. It has sent its hello before it saw
+    /// this node's certificate. Only its answer to a call shows whether that is revoked.
+    pub(super) fn has_asked_back(&mut self, node: NodeId) -> bool {
+        let link = self.links.get_mut(node.0 as usize).filter(|_| self.settings.tls.is_some());
+        let Some(link) = link else { return true };
+        let Some(called_at) = link.inquiries.called_at else {
+            link.inquiries.called_at = Some(self.now);
+            link.inquiries.both.iter_mut().for_each(|inquiry| inquiry.due_at = self.now);
+            link.dial_at = link.dial_at.min(self.now);
+            return false;
+        };
+        self.now >= called_at + ASK_BACK_MS
+    }
+
     /// Begins the inquiries after `node` that are due.
     pub(super) fn inquire(&mut self, node: NodeId) {
         for at in 0..2 {
-            let is_due = self.now >= self.links[node.0 as usize].inquiries.0[at].due_at;
+            let is_due = self.now >= self.links[node.0 as usize].inquiries.both[at].due_at;
             if let Some(address) = self.addresses_to_ask(node)[at].filter(|_| is_due).cloned() {
                 self.inquire_at(node, at, &address);
             }
@@ -108,7 +131,7 @@ impl Transport {
 
     fn inquire_at(&mut self, node: NodeId, at: usize, address: &Address) {
         let link = &mut self.links[node.0 as usize];
-        let inquiry = &mut link.inquiries.0[at];
+        let inquiry = &mut link.inquiries.both[at];
         inquiry.due_at = self.now + EVERY_MS;
         if inquiry.token.is_some_and(|token| self.connections.contains_key(&token)) {
             return;
@@ -121,7 +144,7 @@ impl Transport {
         let route = Route { node, channel: Channel::Control, is_inquiry: true };
         match self.dial_one(route, &target) {
             Ok(token) => {
-                self.links[node.0 as usize].inquiries.0[at].token = Some(token);
+                self.links[node.0 as usize].inquiries.both[at].token = Some(token);
                 self.writable(token); // a unix socket is connected already
             }
             Err(ended) => debug!(node = node.0, %ended, "an inquiry failed"),
@@ -135,7 +158,11 @@ impl Transport {
         match answer {
             _ if !is_trusted || self.is_up(node) => {}
             Received::Welcome(_, welcome) if welcome.card.identity.node == node => {
-                self.events.push_back(LinkEvent::Moved(welcome.card.identity));
+                if self.links[node.0 as usize].has_moved {
+                    self.dial_other_address(node);
+                } else {
+                    self.events.push_back(LinkEvent::Moved(welcome.card.identity));
+                }
             }
             &Received::Reject(_, reason) => self.inquiry_refused(node, reason),
             _ => {}
@@ -182,6 +209,8 @@ impl Transport {
             "a node does not answer at its address in the member list, but at that of this node's \
              settings. Correct the list with `quorate member address`"
         );
-        self.links[node.0 as usize].dial_anew(Some(address), self.now);
+        let link = &mut self.links[node.0 as usize];
+        link.has_moved = true;
+        link.dial_anew(Some(address), self.now);
     }
 }

@@ -88,6 +88,10 @@ pub(super) struct Link {
     lookup: Lookup,
     /// The node has answered here and not at its `place`, so the next attempt goes here.
     detour: Option<Address>,
+    /// A member was found away from its `place`, so its next incarnations are welcome there too.
+    pub(super) has_moved: bool,
+    /// Why the last attempt was refused, if it was. `refusal` also covers callers.
+    pub(super) dial_refusal: Option<RejectReason>,
     pub(super) inquiries: Inquiries,
     /// Resolves an address. Tests replace it to make a name resolve differently over time.
     pub(super) resolve: Resolve,
@@ -124,6 +128,8 @@ impl Link {
             pause_ms: FIRST_PAUSE_MS,
             lookup: Lookup::default(),
             detour: None,
+            has_moved: false,
+            dial_refusal: None,
             inquiries: Inquiries::new(dials, now),
             resolve,
         }
@@ -138,6 +144,8 @@ impl Link {
         self.place = place;
         self.refusal = None;
         self.failure = None;
+        self.has_moved = false;
+        self.dial_refusal = None;
         self.dial_anew(None, now);
     }
 

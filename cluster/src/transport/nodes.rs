@@ -10,6 +10,8 @@
 //!   to some cluster while this node has no list from a cluster. Such a caller may have been added
 //!   while this node was away. It may even be the leader, and then no other node would announce it.
 
+use std::cmp::Ordering;
+
 use mio::Token;
 use quorate_consensus::{Identity, NodeId, Ticks};
 use tracing::{debug, error, info, warn};
@@ -223,7 +225,10 @@ impl Transport {
         if theirs.epoch == epoch {
             return Ok(());
         }
-        self.note_epoch(theirs.identity.node, theirs.epoch);
+        let is_newer = self.settings.card.epoch.compare(theirs.epoch) == Some(Ordering::Less);
+        if !is_newer || self.has_asked_back(theirs.identity.node) {
+            self.note_epoch(theirs.identity.node, theirs.epoch);
+        }
         match epoch.compare(theirs.epoch) {
             Some(_) => Err(RejectReason::OtherEpoch { epoch }),
             None => Err(RejectReason::ForkedEpoch { epoch }),
@@ -239,7 +244,7 @@ impl Transport {
         let is_removed =
             self.links.get(node.0 as usize).is_some_and(|it| it.place == Place::Removed);
         match ours.compare(theirs) {
-            Some(std::cmp::Ordering::Less) if is_removed => {
+            Some(Ordering::Less) if is_removed => {
                 if self.stranger_log.allows(self.now) {
                     error!(
                         node = node.0, %theirs, %ours,
@@ -248,7 +253,7 @@ impl Transport {
                     );
                 }
             }
-            Some(std::cmp::Ordering::Less) => {
+            Some(Ordering::Less) => {
                 warn!(
                     node = node.0, %theirs, %ours,
                     "the cluster was recovered without this node and has a newer epoch"

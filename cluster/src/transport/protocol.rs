@@ -70,6 +70,7 @@ fn name(message: &PeerMessage) -> &'static str {
         PeerMessage::Demote { .. } => "Demote",
         PeerMessage::Working => "Working",
         PeerMessage::AskReceipt => "AskReceipt",
+        PeerMessage::Encoding => "Encoding",
         PeerMessage::Receipt => "Receipt",
         PeerMessage::Slowness(_) => "Slowness",
         PeerMessage::DiskTrouble(_) => "DiskTrouble",

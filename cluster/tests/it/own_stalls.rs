@@ -88,6 +88,9 @@ fn a_slow_leader_hands_over_at_most_once_a_minute() {
 fn neither_equal_slowness_nor_distance_moves_the_leader() {
     let mut mini = Mini::start(&[1, 1, 1]);
     let leader = mini.leader().unwrap();
+    run_with_disks(&mut mini, [2; 3], MEASURED_MS);
+    // The nodes do not notice the change at the same time.
+    run_with_disks(&mut mini, only_slow(leader), 2_000);
     assert_eq!(run_with_disks(&mut mini, [500; 3], 2 * MEASURED_MS), leader);
     assert_eq!(mini.nodes[leader].replica.slowness()[0].ms, 500);
     mini.late = Some((leader, 120));

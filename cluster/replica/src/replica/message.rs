@@ -201,6 +201,8 @@ pub enum PeerMessage {
     AskReceipt,
     /// They have, or a long one is still arriving, and the leader's log is not stalled.
     Receipt,
+    /// A long entry for the receiver has yet to leave the leader. Sent as `AskReceipt` is.
+    Encoding,
     /// How slow the sender's machine is; repeated. Sent only to peers that understand it.
     Slowness(SlownessReport),
 }
@@ -208,9 +210,9 @@ pub enum PeerMessage {
 /// A member's measurements of its own machine.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SlownessReport {
-    /// The usual time of an fsync that commits wait for.
+    /// The mean time of an fsync that commits wait for, in the slowest recent period.
     pub sync_ms: u32,
-    /// The usual length of its process's pauses; 0 unless they take much of its time.
+    /// The same for its process's pauses; 0 unless they take much of its time.
     pub pause_ms: u32,
     /// A write of its log is overdue.
     pub is_disk_hung: bool,

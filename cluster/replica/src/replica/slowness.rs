@@ -6,7 +6,7 @@
 use quorate_consensus::{NodeId, Ticks};
 
 use super::message::SlownessReport;
-use super::node::Node;
+use super::node::{Link, Node};
 use super::{Replica, Stage};
 use crate::slow::{SLOW_MS, Slow};
 
@@ -30,6 +30,7 @@ const RECONNECT_MS: Ticks = 2_000;
 #[derive(Debug, Default)]
 pub(super) struct Slowness {
     period_began: Ticks,
+    periods_ended: u32,
     syncs: Samples,
     pauses: Samples,
     /// Until then a lack of links may be due to this node's own pause.
@@ -62,6 +63,10 @@ impl Samples {
     fn figure_ms(&self) -> u32 {
         self.means.into_iter().min().unwrap_or(0)
     }
+
+    fn worst_ms(&self) -> u32 {
+        self.means.into_iter().max().unwrap_or(0)
+    }
 }
 
 impl Slowness {
@@ -71,6 +76,7 @@ impl Slowness {
             return;
         }
         self.period_began = now;
+        self.periods_ended = self.periods_ended.saturating_add(1);
         // An idle disk is as slow as it was.
         if self.syncs.count > 0 {
             self.syncs.end_period();
@@ -89,6 +95,12 @@ impl Slowness {
         self.pauses.figure_ms()
     }
 
+    /// The slowest period's fsync and pause, once a whole period is over. Peers get these, so that
+    /// a node which has just become slow never looks faster than one that has noticed it earlier.
+    pub(super) fn worst_ms(&self) -> Option<(u32, u32)> {
+        (self.periods_ended > 1).then(|| (self.syncs.worst_ms(), self.pauses.worst_ms()))
+    }
+
     /// True shortly after a long pause of this process.
     pub(super) fn is_waking(&self, now: Ticks) -> bool {
         now < self.waking_until
@@ -99,6 +111,13 @@ impl Node {
     /// The last report of a linked peer, and when it came. An older release sends none.
     pub(super) fn slowness_of(&self, peer: NodeId) -> Option<(SlownessReport, Ticks)> {
         self.links.get(&peer)?.slowness
+    }
+
+    /// A leader wakes more often than a follower, and so notices shorter pauses. While a peer
+    /// reports any, this node wakes often too, or pauses of all machines would seem the leader's.
+    pub(super) fn pause_watch_deadline(&self) -> Ticks {
+        let has_pauses = |link: &Link| link.slowness.is_some_and(|(it, _)| it.pause_ms > 0);
+        if self.links.values().any(has_pauses) { self.now + LATE_MS } else { Ticks::MAX }
     }
 
     pub(super) fn has_hung_disk(&self, peer: NodeId) -> bool {
@@ -119,7 +138,8 @@ impl Replica {
     #[cold]
     fn note_gap(&mut self, now: Ticks) {
         let Stage::Member(member) = &self.stage else { return };
-        let wanted_at = member.core().next_wakeup().max(self.node.now);
+        let wanted_at = member.core().next_wakeup().min(self.node.pause_watch_deadline());
+        let wanted_at = wanted_at.max(self.node.now);
         if now.saturating_sub(wanted_at) < LATE_MS {
             return;
         }

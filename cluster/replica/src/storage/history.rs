@@ -16,6 +16,7 @@ impl Storage {
     ///
     /// There is none that can be read, or memory is short.
     pub fn rewind(&self, applier: &Applier) -> Result<Stored, DurableError> {
+        self.check_has_state()?;
         let mut usable = Vec::new();
         for slot in &self.slots {
             usable.extend(slot.label.filter(|label| self.continues(*label)).map(|it| (it, slot)));

@@ -325,16 +325,22 @@ impl Storage {
 
     /// Puts the stored state into an empty database, and notes nothing on disk.
     pub fn peek(&mut self, applier: &Applier) -> Result<Stored, DurableError> {
-        if !matches!(self.past, Past::Same { .. } | Past::Doubtful) {
-            let why = "this node has no stored state. Use another node's data directory".to_owned();
-            return Err(DurableError::Unfit { why });
-        }
+        self.check_has_state()?;
         let own = Arc::clone(applier.dictionary());
         let mut stored = self.install_newest(applier)?;
         self.watch_data(applier);
         self.read_entries(&mut stored, (applier, &own))?;
         self.show_schedule();
         Ok(stored)
+    }
+
+    /// The files may also hold a state that the node has found to be wrong, and has given up.
+    pub(super) fn check_has_state(&self) -> Result<(), DurableError> {
+        if matches!(self.past, Past::Same { .. } | Past::Doubtful) {
+            return Ok(());
+        }
+        let why = "this node has no stored state. Use another node's data directory".to_owned();
+        Err(DurableError::Unfit { why })
     }
 
     /// Installs the newest checkpoint that can be used.

@@ -57,7 +57,8 @@ fn capability_for(message: &PeerMessage) -> u64 {
         PeerMessage::Diskless => READS_QUALIFIED_VOTES,
         PeerMessage::Pair(_) => READS_PAIRS,
         PeerMessage::Demote { .. } => READS_TENTATIVE_CLAIMS,
-        PeerMessage::AskReceipt | PeerMessage::Receipt | PeerMessage::Slowness(_) => LEVEL_0_4,
+        PeerMessage::AskReceipt | PeerMessage::Receipt => LEVEL_0_4,
+        PeerMessage::Encoding | PeerMessage::Slowness(_) => LEVEL_0_4,
         PeerMessage::Lease(LeaseMessage::Ask { .. }) => 0, // others get it as a plain question
         PeerMessage::Lease(_) => READS_LEASES,
         _ => 0,
@@ -159,6 +160,7 @@ wire_enum!(PeerMessage, "no such message", {
     95 => Demote { node },
     100 => AskReceipt,
     101 => Receipt,
+    103 => Encoding,
     102 => Slowness(report),
 });
 

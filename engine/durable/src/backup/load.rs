@@ -210,6 +210,7 @@ impl<'r> Backup<'r> {
     /// whether the increment belongs to the same history.
     fn apply(mut self, applier: &Applier, wanted: Index) -> Result<(), RestoreError> {
         let is_tight = MemoryBudget::is_tight();
+        let since = self.info.since;
         while let Some((kind, index, write_set)) = self.next_write_set()? {
             let applied = applier.applied();
             if index > wanted {
@@ -217,7 +218,11 @@ impl<'r> Backup<'r> {
             }
             let refused = |error| RestoreError::WriteSet { index, error };
             if index <= applied && kind == Kind::Item {
-                // It has no id. The state hash at the end shows whether the history is the same.
+                // An item has no id, but the first one has the state hash instead.
+                let is_base = Some(index) == since && index == applied;
+                if is_base && write_set != applier.state_hash().to_le_bytes() {
+                    return Err(RestoreError::OtherHistory { index });
+                }
             } else if index <= applied {
                 let id = WriteSet::peek_id(write_set).map_err(refused)?;
                 // The newest transaction cannot have been forgotten yet.
@@ -277,7 +282,8 @@ impl<'r> Backup<'r> {
         let dictionary = self.dictionary.clone();
         let mut next = None;
         while let Some((kind, index, write_set)) = self.next_write_set()? {
-            let read = if kind == Kind::Item && write_set.is_empty() {
+            let read = if kind == Kind::Item && (write_set.is_empty() || Some(index) == info.since)
+            {
                 Ok(())
             } else if Some(index) == info.since {
                 // This write set is only there for its id, and may hold nothing else.

@@ -23,7 +23,8 @@
 //! Their history is checked at their end, by comparing the restored state hash with the original's.
 //!
 //! A cluster's log also has indexes that are no transactions: calls of procedures, and news of
-//! members and leases. Its increments have *items* for them, without ids.
+//! members and leases. Its increments have *items* for them, without ids, and begin with an item
+//! that holds the state hash of their base.
 //!
 //! This module knows the contents of a backup and their order. It must never know where the backup
 //! is kept, nor hold more than one frame of it in memory.

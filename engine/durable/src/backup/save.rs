@@ -146,15 +146,22 @@ pub fn backup_since(
     Ok(info)
 }
 
-/// Writes an increment from the log of a cluster's node. Each log index must be put, in order.
+/// Writes an increment from the log of a cluster's node. Each later log index must be put, in
+/// order.
 pub struct Increment<W: Write> {
     frames: FrameWriter<BufWriter<W>>,
     info: BackupInfo,
 }
 
 impl<W: Write> Increment<W> {
-    /// Begins the increment from `since` up to the present state of `database`.
-    pub fn begin(database: &Database, since: Index, to: W) -> Result<Self, BackupError> {
+    /// Begins the increment from `since`, which had the state hash `base_hash`, up to the present
+    /// state of `database`.
+    pub fn begin(
+        database: &Database,
+        since: Index,
+        base_hash: u128,
+        to: W,
+    ) -> Result<Self, BackupError> {
         let image = database.applier().image_stream();
         let info = BackupInfo {
             name: database.name().to_owned(),
@@ -162,7 +169,9 @@ impl<W: Write> Increment<W> {
             index: image.index(),
             state_hash: image.state_hash(),
         };
-        Ok(Self { frames: begin(image.dictionary(), &info, to)?, info })
+        let mut frames = begin(image.dictionary(), &info, to)?;
+        put_indexed(&mut frames, Kind::Item, since, &base_hash.to_le_bytes())?;
+        Ok(Self { frames, info })
     }
 
     /// Adds a transaction.

@@ -70,7 +70,7 @@ impl Release {
             Working | Ranks { .. } | Fitness(_) | AskClock { .. } | Clock { .. } => Third,
             Stay(_) | Diskless | Lease(_) | Pair(_) => Fourth,
             Demote { .. } => Fifth,
-            AskReceipt | Receipt | Slowness(_) => Self::Current,
+            AskReceipt | Receipt | Encoding | Slowness(_) => Self::Current,
         }
     }
 

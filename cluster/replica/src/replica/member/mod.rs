@@ -69,7 +69,7 @@ use super::holders::Holders;
 use super::leases::Leases;
 use super::member_list::MemberList;
 use super::membership::Membership;
-use super::message::PeerMessage::{AskReceipt, Receipt, Slowness, Working};
+use super::message::PeerMessage::{AskReceipt, Encoding, Receipt, Slowness, Working};
 use super::message::{Genesis, PeerMessage, Request, Standing};
 use super::node::{Node, SendEarly};
 use super::pair::Pairing;
@@ -207,6 +207,11 @@ pub(super) struct Beginning {
 
 /// How often a member repeats its requests (join, stop, leave) and looks at its joiners, ms.
 pub(super) const ROUND_MS: Ticks = 20;
+
+/// Whether the sender of this message acts as a member, or wants to become one.
+fn takes_part(message: &PeerMessage) -> bool {
+    matches!(message, PeerMessage::Core(_) | PeerMessage::Join { .. } | PeerMessage::Standing(_))
+}
 
 impl Member {
     pub(super) fn new(node: &mut Node, beginning: Beginning) -> Self {
@@ -410,11 +415,7 @@ impl Member {
         message: PeerMessage,
         send: SendEarly<'_>,
     ) {
-        if matches!(
-            message,
-            PeerMessage::Core(_) | PeerMessage::Join { .. } | PeerMessage::Standing(_)
-        ) && self.turned_away(node, from)
-        {
+        if takes_part(&message) && self.turned_away(node, from) {
             return;
         }
         match message {
@@ -457,7 +458,9 @@ impl Member {
             PeerMessage::Transfer { to } => self.hand_over(node, to),
             PeerMessage::Demote { node: demoted } => node.demotion.begin(demoted, node.now),
             PeerMessage::Diskless => Self::told_diskless(node, from),
-            Working | AskReceipt | Receipt | Slowness(_) => self.hear_pace(node, from, &message),
+            Working | AskReceipt | Receipt | Encoding | Slowness(_) => {
+                self.hear_pace(node, from, &message)
+            }
             PeerMessage::AskApplied { index } => self.applied_asked(node, from, index),
             PeerMessage::Applied { index } => self.applied_told(node, from, index),
             PeerMessage::Digest { epoch, entry, digest } => {
@@ -614,7 +617,7 @@ impl Member {
         let waits = waits.min(self.losers.next_deadline()).min(self.work_deadline(node));
         let turn = self.leading.as_ref().and_then(|leading| leading.turns.next_deadline());
         let waits = waits.min(turn.unwrap_or(NEVER)).min(self.lease_deadline(node));
-        let waits = waits.min(self.pair_deadline(node));
+        let waits = waits.min(self.pair_deadline(node)).min(node.pause_watch_deadline());
         self.core.next_wakeup().min(window).min(round).min(waits).min(piece)
     }
 

@@ -91,23 +91,20 @@ impl Member {
         now < self.pacing.asks_until
     }
 
-    fn own_report(&self, node: &Node) -> SlownessReport {
-        SlownessReport {
-            sync_ms: node.slowness.sync_ms(),
-            pause_ms: node.slowness.pause_ms(),
-            is_disk_hung: self.core.is_disk_overdue(),
-            quiet_ms: self.pacing.own_quiet_until.saturating_sub(node.now) as u32,
-        }
-    }
-
     fn report_slowness(&mut self, node: &mut Node) {
         self.pacing.reported_at = node.now;
-        node.broadcast(&PeerMessage::Slowness(self.own_report(node)));
+        let Some((sync_ms, pause_ms)) = node.slowness.worst_ms() else { return };
+        node.broadcast(&PeerMessage::Slowness(SlownessReport {
+            sync_ms,
+            pause_ms,
+            is_disk_hung: self.core.is_disk_overdue(),
+            quiet_ms: self.pacing.own_quiet_until.saturating_sub(node.now) as u32,
+        }));
     }
 
     /// The fastest voter that could lead at once, if this node leads and is much slower.
     fn faster_successor(&self, node: &Node) -> Option<Identity> {
-        let own_ms = self.own_report(node).delay_ms();
+        let own_ms = node.slowness.sync_ms().saturating_add(node.slowness.pause_ms());
         plant!(node.settings, SlowLeaderStays, return None);
         let is_quiet = node.now < self.pacing.quiet_until;
         plant!(node.settings, HandoverNotPaced, is_quiet = false);

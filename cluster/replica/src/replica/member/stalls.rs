@@ -58,11 +58,12 @@ impl Member {
         }
     }
 
-    pub(in super::super) fn note_encoding(&mut self, peer: Identity) {
-        match self.core.leader() == Some(peer) {
-            true => self.stalls.excuse_requests(),
-            false => self.stalls.excuse(peer),
+    pub(in super::super) fn note_encoding(&mut self, node: &mut Node, peer: Identity) {
+        if self.core.leader() == Some(peer) {
+            return self.stalls.excuse_requests();
         }
+        self.stalls.excuse(peer);
+        node.send(peer, PeerMessage::Encoding);
     }
 
     /// A follower asks for a receipt. A leader gives one unasked while a long request arrives,
@@ -95,6 +96,7 @@ impl Member {
     pub(super) fn hear_pace(&mut self, node: &mut Node, from: Identity, message: &PeerMessage) {
         match *message {
             PeerMessage::Working => self.told_working(node, from),
+            PeerMessage::Encoding => self.note_arriving(from),
             PeerMessage::AskReceipt => self.give_receipt(node, from),
             PeerMessage::Receipt if self.core.leader() == Some(from) => self.stalls.note_receipt(),
             PeerMessage::Slowness(report) => self.hear_slowness(node, from, report),

@@ -229,7 +229,7 @@ impl Replica {
     /// A long message to this peer has yet to leave, because it is being encoded here.
     pub fn note_encoding(&mut self, peer: Identity) {
         if let Stage::Member(member) = &mut self.stage {
-            member.note_encoding(peer);
+            member.note_encoding(&mut self.node, peer);
         }
     }
 

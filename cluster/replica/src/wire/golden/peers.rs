@@ -194,6 +194,7 @@ fn others() -> Vec<PeerMessage> {
         PeerMessage::Diskless,
         PeerMessage::AskReceipt,
         PeerMessage::Receipt,
+        PeerMessage::Encoding,
         PeerMessage::Slowness(crate::replica::SlownessReport {
             sync_ms: 1,
             pause_ms: 2,
