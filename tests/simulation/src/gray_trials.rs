@@ -49,9 +49,9 @@ impl World {
         self.gray.is_on_trial = true;
         self.start_clients();
         match rng.below(12) {
-            0 => self.try_equal_disks()?,
-            1 => self.try_slow_request()?,
-            2 => self.try_lost_quorum()?,
+            0 => self.try_slow_request()?,
+            1 => self.try_lost_quorum()?,
+            2..=3 if self.mix.is_sync => self.try_equal_disks()?,
             _ => self.try_one_machine(&mut rng)?,
         }
         self.report.gray_trials += 1;
@@ -141,6 +141,9 @@ impl World {
         let term = |world: &World| world.core_at(world.leading_slot()?).map(Core::term);
         let before = term(self);
         self.go_on(length_ms)?;
+        // A slow follower gets the whole log, and so could take over, only when the load ends.
+        self.rolling.is_on = false;
+        self.run_until(self.now + STALL_MS, |_| false)?;
         if before.is_none() || term(self) == before {
             return Ok(());
         }

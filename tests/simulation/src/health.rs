@@ -3,6 +3,7 @@
 //! If a node has called itself ready for some seconds:
 //!
 //! * a commit there succeeds, or at least loses a conflict;
+//! * it gets on with the commits that it lacks, since a stale node loses conflicts for ever;
 //! * it has every commit that was acknowledged before the age that it gives for its data.
 
 use std::collections::VecDeque;
@@ -30,6 +31,10 @@ pub(crate) struct Watch {
     /// The time of the first commit since the last answer, while the node has been ready.
     waits_since: Option<u64>,
     excused_ms: u64,
+    /// Its log index and the pieces of images that it has received, and since when it has had no
+    /// excuse for staying there.
+    reached: (Index, u64),
+    still_since: u64,
     /// When a leader last decided one of its commits.
     pub(crate) answered_at: u64,
 }
@@ -95,10 +100,30 @@ impl World {
             || self.mix.harsh && self.mix.loss > 0
         {
             watch.waits_since = None;
+            watch.still_since = now;
+        }
+        let reached = (process.database.visible_index(), replica.counters().pieces_received);
+        if std::mem::replace(&mut watch.reached, reached) != reached {
+            watch.still_since = now;
         }
         self.acknowledgements.note(now, self.waits.newest());
         self.judge_commits(slot)?;
+        self.judge_progress(slot)?;
         self.judge_age(slot)
+    }
+
+    fn judge_progress(&self, slot: usize) -> Result<(), String> {
+        let Some(Watch { reached: (visible, _), still_since, .. }) =
+            self.nodes[slot].as_ref().map(|process| &process.watch)
+        else {
+            return Ok(());
+        };
+        let before = self.now.saturating_sub(ANSWER_MS + 8 * self.mix.slow_sync_ms);
+        let floor = self.acknowledgements.until(before);
+        if *still_since >= before || *visible >= floor {
+            return Ok(());
+        }
+        Err(format!("{slot} is ready, and stays behind {floor:?}: {}", self.describe()))
     }
 
     fn judge_commits(&self, slot: usize) -> Result<(), String> {
