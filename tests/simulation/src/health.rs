@@ -23,6 +23,9 @@ pub(crate) const ANSWER_MS: u64 = 7_000;
 /// How much older than it says the data of a ready node may be, ms: the slowest heartbeat.
 const AGE_SLACK_MS: u64 = 3_000;
 
+/// From this lag on a node is catching up, ms.
+const BEHIND_MS: u64 = 1_000;
+
 /// What the judge has seen of one process.
 #[derive(Debug, Default)]
 pub(crate) struct Watch {
@@ -105,6 +108,8 @@ impl World {
         let reached = (process.database.visible_index(), replica.counters().pieces_received);
         if std::mem::replace(&mut watch.reached, reached) != reached {
             watch.still_since = now;
+            // Its commits wait until it has caught up, and slow progress is progress.
+            watch.waits_since.take_if(|_| replica.lag_ms() >= BEHIND_MS);
         }
         self.acknowledgements.note(now, self.waits.newest());
         self.judge_commits(slot)?;
