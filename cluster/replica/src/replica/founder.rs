@@ -131,7 +131,8 @@ impl Node {
     /// are a majority, a node that stays away is not waited for either. It gets some time, since a
     /// node with a backup closes its links when it meets the founder, and then comes back to join.
     pub(super) fn note_voters(&mut self, committed: &Config) {
-        if self.awaited_voters.is_empty() || committed.is_joint() {
+        // An operator may have taken the ranks of all awaited nodes, and given one to another.
+        if self.awaited_voters.is_empty() && !self.founds_alone || committed.is_joint() {
             return;
         }
         let votes = |id| committed.current.iter().any(|it| it.identity.node == id && it.rank > 0);
