@@ -75,7 +75,7 @@ impl Core {
     }
 
     /// The age of the oldest unanswered write.
-    fn waited(&self) -> Ticks {
+    pub fn waited(&self) -> Ticks {
         self.pending.front().map_or(0, |write| self.now.saturating_sub(write.asked_at))
     }
 

@@ -8,6 +8,7 @@ use quorate_planted::plant;
 
 use super::super::message::{PeerMessage, SlownessReport};
 use super::super::node::{Ending, Node};
+use super::super::stalls::is_disk_hung;
 use super::Member;
 use crate::logging::warn;
 use crate::slow::{SLOW_MS, Slow, SlowCause};
@@ -97,7 +98,7 @@ impl Member {
         node.broadcast(&PeerMessage::Slowness(SlownessReport {
             sync_ms,
             pause_ms,
-            is_disk_hung: self.core.is_disk_overdue(),
+            is_disk_hung: is_disk_hung(&self.core),
             quiet_ms: self.pacing.own_quiet_until.saturating_sub(node.now) as u32,
         }));
     }

@@ -23,7 +23,7 @@ use super::view::View;
 use super::{Replica, Stage};
 use own::OwnWaits;
 
-pub(super) use own::Stall;
+pub(super) use own::{Stall, is_disk_hung};
 
 /// A peer is stalled after this long without progress, beyond the time of one election, ms. That
 /// is three of the intervals in which the runtime looks for arriving bytes.
@@ -142,7 +142,7 @@ impl Stalls {
     fn is_stalled_leader(&self, node: &Node, core: &Core) -> bool {
         plant!(node.settings, StuckLeaderIsHealthy, return false);
         let stores = |who: Identity| match who == core.identity() {
-            true => !core.is_disk_overdue(),
+            true => !is_disk_hung(core),
             false => !node.has_hung_disk(who.node) && !self.is_stalled_follower(node, core, who),
         };
         self.own.lacks_commits() && !core.config().is_quorum(stores)

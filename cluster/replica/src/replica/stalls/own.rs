@@ -20,6 +20,12 @@ const ASK_MS: Ticks = 500;
 /// A leader is stalled after this long without a commit, ms. From then on a disk counts as hung.
 const NO_COMMIT_MS: Ticks = 3_000;
 
+/// Whether a write of this node is overdue. After one hang the core has more patience with the
+/// disk, so that leaders do not change in turn, but commits wait all the same.
+pub(crate) fn is_disk_hung(core: &Core) -> bool {
+    core.is_disk_overdue() || core.waited() >= NO_COMMIT_MS
+}
+
 /// What a stalled node waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stall {
