@@ -232,6 +232,7 @@ impl Planted {
                 | Planted::SyncForgotten
                 | Planted::PowerCutIgnored
                 | Planted::ReadyTooEarly
+                | Planted::StuckLeaderIsHealthy
                 | Planted::HandoverToEqual
                 | Planted::HandoverNotPaced
                 | Planted::OlderDiskAccepted

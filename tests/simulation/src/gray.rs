@@ -78,6 +78,8 @@ pub(crate) struct GrayLinks {
     slow_sender: Option<usize>,
     /// The sound nodes have to commit, however far the broken one falls behind.
     pub(crate) is_on_trial: bool,
+    /// All disks hang but that of this slot.
+    pub(crate) only_sound_disk: Option<usize>,
 }
 
 impl GrayLinks {

@@ -52,6 +52,7 @@ impl World {
             0 => self.try_slow_request()?,
             1 => self.try_lost_quorum()?,
             2..=3 if self.mix.is_sync => self.try_equal_disks()?,
+            4 if self.mix.is_sync => self.try_hung_followers()?,
             _ => self.try_one_machine(&mut rng)?,
         }
         self.report.gray_trials += 1;
@@ -177,6 +178,14 @@ impl World {
             self.half_break(slot, Gray::SmallPackets);
         }
         self.go_on(TRIAL_MS)
+    }
+
+    /// The leader stays, since its entries arrive, and commits nothing.
+    fn try_hung_followers(&mut self) -> Result<(), String> {
+        self.gray.only_sound_disk = self.leading_slot();
+        self.go_on(TRIAL_MS)?;
+        self.gray.only_sound_disk = None;
+        Ok(())
     }
 
     /// A leader or another node, without which the others are a quorum.

@@ -40,6 +40,9 @@ impl World {
 
     /// Whether the disk of this process gives no answer now.
     pub(crate) fn hangs(&self, slot: usize) -> bool {
+        if self.gray.only_sound_disk.is_some_and(|sound| sound != slot) {
+            return true;
+        }
         let may_hang = !self.calm || self.is_on_trial();
         may_hang && self.now < self.machines[self.node_of(slot)].hangs_until
     }
