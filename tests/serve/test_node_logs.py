@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from nodes import Site
+from nodes import Node, Site
 from test_serve import single
 from test_slips import rows
 
@@ -13,6 +13,13 @@ from test_slips import rows
 def newest(site: Site, file: str) -> int:
     said = site.quorate("backup", "--force", file)
     return int(re.findall(r"up to transaction (\d+)", said)[0])
+
+
+def stop(site: Site, node: Node) -> None:
+    """A node stores that a commit is final only with its next write, or a second later."""
+    site.quorate("query", "INSERT INTO t VALUES (-1)")
+    node.stop()
+    del site.environment["QUORATE_NODE"]
 
 
 @pytest.mark.parametrize("key", [(), ("--key-file", "key")], ids=["plain", "encrypted"])
@@ -31,8 +38,7 @@ def test_each_index_gives_the_rows_of_its_time(site: Site, key: tuple[str, ...])
             site.quorate("query", f"INSERT INTO t VALUES ({step})")
             model.add(step)
         history[newest(site, "now")] = sorted(map(str, model))
-    node.stop()
-    del site.environment["QUORATE_NODE"]
+    stop(site, node)
 
     listed = site.quorate("backup", "inspect", node.folder, *key)
     assert f"{since}: inserted 1 in t" in listed
@@ -51,8 +57,7 @@ def test_what_the_log_cannot_give_is_refused(site: Site) -> None:
     since = newest(site, "full")
     site.quorate("query", "CREATE TABLE u (x INTEGER)")
     assert site.refusal("backup", "inspect", node.folder), "the node is running"
-    node.stop()
-    del site.environment["QUORATE_NODE"]
+    stop(site, node)
     save = "backup", "save", node.folder, "out"
     assert "only up to log index" in site.refusal(*save, "--to", 1_000_000)
     assert "Pass --to INDEX instead" in site.refusal(*save, "--since", since)
@@ -60,14 +65,14 @@ def test_what_the_log_cannot_give_is_refused(site: Site) -> None:
 
 
 def test_an_increment_of_another_history_is_refused_at_any_index(site: Site) -> None:
+    site.quorate("query", "--db", "source", "CREATE TABLE t (x INTEGER)")
+    site.quorate("backup", "save", "source", "common")
     for first in 1, 2:
-        node = single(site)
-        site.environment["QUORATE_NODE"] = node.address
-        site.quorate("query", "CREATE TABLE t (x INTEGER)", f"INSERT INTO t VALUES ({first})")
+        node = single(site, "--restore", "common")
+        site.quorate("query", f"INSERT INTO t VALUES ({first})")
         since = newest(site, f"full-{first}")
         site.quorate("query", "INSERT INTO t VALUES (3)", "INSERT INTO t VALUES (4)")
-        node.stop()
-    del site.environment["QUORATE_NODE"]
+        stop(site, node)
     site.quorate("backup", "save", node.folder, "rest", "--since", since)
     restore = "rest", "--to", since + 1, "--into"
     assert "diverges" in site.refusal("backup", "restore", "full-1", *restore, "mixed")
