@@ -47,7 +47,9 @@ def test_each_index_gives_the_rows_of_its_time(site: Site, key: tuple[str, ...])
         site.quorate("backup", "save", node.folder, f"whole-{index}", "--to", index, *key)
         assert rows(site, "--db", f"whole-{index}", *key) == expected
         if not key:
-            site.quorate("backup", "restore", "full", "rest", "--into", f"at-{index}", "--to", index)
+            site.quorate(
+                "backup", "restore", "full", "rest", "--into", f"at-{index}", "--to", index
+            )
             assert rows(site, "--db", f"at-{index}") == expected
 
 
