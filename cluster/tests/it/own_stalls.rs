@@ -97,17 +97,57 @@ fn neither_equal_slowness_nor_distance_moves_the_leader() {
     assert_eq!(run_with_disks(&mut mini, [2; 3], 2 * MEASURED_MS), leader);
 }
 
-#[test]
-fn a_transfer_to_a_silent_node_is_refused_at_once() {
+/// Asks the leader or a follower to hand over to a node that has been paused for a while.
+fn transfer_to_paused(asks_leader: bool) -> (Mini, [usize; 3], u64) {
     let mut mini = Mini::start(&[1, 1, 1]);
     let leader = mini.leader().unwrap();
-    let [paused, _] = others(leader);
+    let [paused, other] = others(leader);
+    mini.run(MEASURED_MS);
     mini.hold(move |from, to, _| from == paused || to == paused);
     mini.run(STALLED_MS);
-    let to = NodeId(paused as u32);
-    let answer = mini.operate_now(leader, AdminRequest::TransferLeadership { to });
-    assert!(matches!(answer, AdminAnswer::Refused(AdminError::CannotLead { .. })), "{answer:?}");
-    assert_eq!(mini.leader(), Some(leader));
+    let asked = if asks_leader { leader } else { other };
+    let token = mini.operate(asked, AdminRequest::TransferLeadership { to: NodeId(paused as u32) });
+    (mini, [leader, paused, asked], token)
+}
+
+#[test]
+fn a_transfer_to_a_silent_node_holds_up_no_commit() {
+    for asks_leader in [true, false] {
+        let (mut mini, [leader, _, asked], token) = transfer_to_paused(asks_leader);
+        while !mini.nodes[asked].answers.contains_key(&token) {
+            let id = mini.submit(leader, &format!("at {}", mini.now()));
+            mini.run(50);
+            assert!(mini.nodes[leader].completed[&id].is_ok());
+        }
+        let answer = &mini.nodes[asked].answers[&token];
+        let AdminAnswer::Refused(AdminError::CannotLead { reason, .. }) = answer else {
+            panic!("{answer:?}");
+        };
+        assert!(reason.contains("does not answer"), "{reason}");
+    }
+}
+
+#[test]
+fn a_transfer_waits_for_a_silent_node_to_wake() {
+    for asks_leader in [true, false] {
+        let (mut mini, [_, paused, asked], token) = transfer_to_paused(asks_leader);
+        mini.run(700);
+        mini.release();
+        mini.run_until("an answer", |mini| mini.nodes[asked].answers.contains_key(&token));
+        assert_eq!(mini.nodes[asked].answers[&token], AdminAnswer::Transferred);
+        assert_eq!(mini.leader(), Some(paused));
+    }
+}
+
+#[test]
+fn recover_is_not_refused_for_a_quorum_that_has_fallen_silent() {
+    let mut mini = Mini::start(&[1, 1, 1]);
+    let [survivor, _] = others(mini.leader().unwrap());
+    mini.run(MEASURED_MS);
+    mini.hold(|_, _, _| true);
+    mini.run_only(&[survivor], 3_000);
+    let answer = mini.operate_now(survivor, AdminRequest::Recover);
+    assert!(matches!(answer, AdminAnswer::Recovered(_)), "{answer:?}");
 }
 
 #[test]

@@ -203,7 +203,8 @@ impl Member {
         } else if !self.core.connected_quorum() {
             Some(AdminError::NoQuorum { reason: self.why_no_quorum(node) })
         } else {
-            self.why_cannot_lead(node, to).map(|reason| AdminError::CannotLead { node: to, reason })
+            let reason = self.why_ineligible(node, to);
+            reason.map(|reason| AdminError::CannotLead { node: to, reason })
         };
         if let Some(error) = error {
             return node.admin_refused(token, error);
@@ -217,21 +218,27 @@ impl Member {
 
     /// Why a transfer to this node would fail, and only hold up commits.
     pub(super) fn why_cannot_lead(&self, node: &Node, to: NodeId) -> Option<String> {
-        let Some(voter) = self.voter_of(to) else {
-            return Some("it currently has no vote".to_owned());
-        };
-        if self.core.leader() == Some(voter) {
-            return self.why_reserve(node, to);
+        self.why_ineligible(node, to).or_else(|| self.why_unfit(node, to).map(str::to_owned))
+    }
+
+    /// The causes that no wait removes.
+    fn why_ineligible(&self, node: &Node, to: NodeId) -> Option<String> {
+        match self.voter_of(to) {
+            Some(_) => self.why_reserve(node, to),
+            None => Some("it currently has no vote".to_owned()),
         }
+    }
+
+    /// The causes that may pass at any moment, so that an operator's request waits for that.
+    fn why_unfit(&self, node: &Node, to: NodeId) -> Option<&'static str> {
+        let voter = self.voter_of(to).filter(|voter| self.core.leader() != Some(*voter))?;
         let is_own_disk_hung = voter == node.identity() && self.core.is_disk_overdue();
         let has_trouble = node.disk_troubles().any(|(ill, _)| ill == to);
         if is_own_disk_hung || has_trouble || node.has_hung_disk(to) {
-            return Some("its disk is not accepting writes".to_owned());
+            return Some("its disk is not accepting writes");
         }
-        if self.is_silent(node, voter) {
-            return Some("it does not answer. Check whether its process is paused".to_owned());
-        }
-        self.why_reserve(node, to)
+        let is_silent = self.is_silent(node, voter);
+        is_silent.then_some("it does not answer. Check whether its process is paused")
     }
 
     fn voter_of(&self, id: NodeId) -> Option<Identity> {
@@ -242,18 +249,21 @@ impl Member {
     /// Repeats the request, which may be lost, and answers when the target leads or time is up.
     pub(super) fn note_handover(&mut self, node: &mut Node) {
         let Some(handover) = self.operators.handover else { return };
+        let unfit = self.why_unfit(node, handover.to);
+        // The leader ignores the request while the target is unfit, so it is repeated sooner.
+        let pause = node.settings.core.election_timeout / if unfit.is_some() { 4 } else { 1 };
         if self.core.leader().is_some_and(|leader| leader.node == handover.to) {
             self.operators.handover = None;
             node.admin_answer(handover.token, AdminAnswer::Transferred);
         } else if node.now >= handover.give_up_at {
             self.operators.handover = None;
-            let reason = "it did not win the election in time, and may be lagging or unreachable"
-                .to_string();
+            let late = "it did not win the election in time, and may be lagging or unreachable";
+            let reason = unfit.unwrap_or(late).to_owned();
             node.admin_refused(
                 handover.token,
                 AdminError::CannotLead { node: handover.to, reason },
             );
-        } else if node.now >= handover.asked_at + node.settings.core.election_timeout {
+        } else if node.now >= handover.asked_at + pause {
             self.operators.handover = Some(Handover { asked_at: node.now, ..handover });
             self.ask_for_handover(node);
         }
