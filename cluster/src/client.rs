@@ -414,11 +414,16 @@ impl AdminClient {
     }
 
     /// Asks all these nodes at once how far their data reaches, before `recover`. Each gets `limit`
-    /// for each step.
+    /// for each step, and `patience` for reading its data.
     #[doc(hidden)]
-    pub fn survey(nodes: Vec<(NodeId, String)>, limit: Duration, of: &Credentials) -> Survey {
+    pub fn survey(
+        nodes: Vec<(NodeId, String)>,
+        (limit, patience): (Duration, Duration),
+        of: &Credentials,
+    ) -> Survey {
         let of = of.clone();
-        survey(nodes, 3 * limit, move |addr| Self::dial(addr, limit, &of, WANTS_NO_WAIT))
+        let dial = move |addr: &str| Self::dial(addr, limit, &of, WANTS_NO_WAIT);
+        survey(nodes, (3 * limit, patience), dial)
     }
 
     /// How far the node's data reaches; `None` if it does not say.

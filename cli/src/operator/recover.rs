@@ -92,6 +92,14 @@ fn run(options: &RecoverOptions) -> Result<String, Failure> {
         AdminAnswer::Recovered(recovery) => recovery,
         other => return Err(Failure::unexpected(&other)),
     };
+    let own = status.members.iter().find(|it| it.info.node_id == status.node_id);
+    if own.is_some_and(|own| own.info.qrank == 0) {
+        output::note(&format!(
+            "warning: node {0} has rank 0, so the first node that joins becomes the only voter. \
+             Give it a vote with `quorate member rank {0} 1`",
+            status.node_id
+        ));
+    }
     Ok(if options.reach.json { to_json(&Done::from(recovery)) } else { told(&recovery) })
 }
 
@@ -107,7 +115,8 @@ fn check_others(options: &RecoverOptions, status: &ClusterStatus) -> Result<Vec<
         credentials(reach).map_err(|error| Failure { error, may_still_happen: false })?;
     let others = status.members.iter().filter(|it| it.info.node_id != status.node_id);
     let others = others.map(|it| (it.info.node_id, it.info.addr.clone())).collect();
-    let survey = AdminClient::survey(others, Duration::from_secs(reach.timeout), &credentials);
+    let limits = (Duration::from_secs(reach.timeout), Duration::from_secs(options.reach.timeout));
+    let survey = AdminClient::survey(others, limits, &credentials);
     let own = dial(&options.from, reach).ok().and_then(|mut client| client.position());
     let own = own.unwrap_or_else(|| NodePosition::from(status));
     match survey.objection(&own).filter(|_| own.cluster_id != 0 && !own.has_quorum) {

@@ -27,6 +27,8 @@ impl Runtime {
     ) -> Result<(), AdminError> {
         let checked = self.asker.credentials().clone();
         let limit = Duration::from_millis(ASK_MS.min(checked.params().stop_limit_ms / 4));
+        // The rest of the request's time is for the recovery itself.
+        let patience = Duration::from_millis(checked.params().stop_limit_ms / 2);
         let dial = move |addr: &str| {
             let credentials = (checked.tls().cloned(), checked.secrets());
             AdminClient::dial_with(addr, limit, credentials, WANTS_NO_WAIT)
@@ -34,7 +36,7 @@ impl Runtime {
         let nodes = self.addresses_of_others();
         let shared = Arc::downgrade(&self.shared);
         let started = Thread::named("quorate-ask").spawn(move || {
-            let found = survey(nodes, limit, dial);
+            let found = survey(nodes, (limit, patience), dial);
             if let Some(shared) = shared.upgrade() {
                 shared.tell(Command::Recover(token, request, found));
             }

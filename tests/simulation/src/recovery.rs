@@ -19,6 +19,7 @@ use quorate_consensus::{Config, Identity};
 use quorate_engine::Index;
 use quorate_replica::admin::{AdminAnswer, AdminError, AdminRequest, Recovery};
 use quorate_replica::epoch::Epoch;
+use quorate_replica::position::Survey;
 use quorate_replica::replica::Phase;
 
 use crate::clients::look;
@@ -158,7 +159,7 @@ impl World {
         self.recoveries.in_reach = members.map(|it| it.replica.applied()).max().unwrap_or_default();
         let positions = others.map(|other| other.replica.position()).collect();
         if let Some(process) = &mut self.nodes[slot] {
-            process.replica.note_positions(positions);
+            process.replica.note_survey(Survey { positions, starting: Vec::new() });
         }
         self.ask(slot, AdminRequest::Recover)
     }

@@ -47,11 +47,6 @@ impl Replica {
     pub fn note_survey(&mut self, survey: Survey) {
         self.survey = survey;
     }
-
-    /// As [`Replica::note_survey`], if no node is starting.
-    pub fn note_positions(&mut self, positions: Vec<NodePosition>) {
-        self.note_survey(Survey { positions, starting: Vec::new() });
-    }
 }
 
 /// What the nodes in reach have against `recover` on this one.
