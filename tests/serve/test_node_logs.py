@@ -16,8 +16,6 @@ def newest(site: Site, file: str) -> int:
 
 
 def stop(site: Site, node: Node) -> None:
-    """A node stores that a commit is final only with its next write, or a second later."""
-    site.quorate("query", "INSERT INTO t VALUES (-1)")
     node.stop()
     del site.environment["QUORATE_NODE"]
 

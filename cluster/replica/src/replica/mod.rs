@@ -753,6 +753,9 @@ impl Replica {
             member.end_everywhere(&mut self.node);
             member.end_losers(&mut self.node);
             member.end_operator_requests(&mut self.node, &AdminError::Stopped);
+            if result.is_ok() {
+                member.persist_commit(&mut self.node);
+            }
         }
         self.stage = Stage::Ended;
         self.attend_recovery();
