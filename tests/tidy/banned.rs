@@ -114,7 +114,7 @@ const UNSAFE: &[&str] = &[
     "engine/store/src/version/sharing/windows.rs",
     "engine/store/tests/pins.rs",
     "tests/kit/src/sigpipe.rs",
-    "tests/soak/src/syncs.rs",
+    "tests/syncs/src/lib.rs",
 ];
 
 /// Words that mark something unfinished or a place on one developer's machine. Spelled in pieces,

@@ -306,7 +306,7 @@ const LAYERS: &[Layer] = &[
     // The public crate, and nothing below it.
     Layer {
         folder: "tests/faults/",
-        ours: &["quorate", "quorate-histories", "quorate-kit", "quorate-sqlite"],
+        ours: &["quorate", "quorate-histories", "quorate-kit", "quorate-sqlite", "quorate-syncs"],
         foreign: None,
         words: &[],
     },
@@ -319,10 +319,18 @@ const LAYERS: &[Layer] = &[
     },
     Layer {
         folder: "tests/soak/",
-        ours: &["quorate", "quorate-kills", "quorate-kit", "quorate-sql", "quorate-sqlite"],
+        ours: &[
+            "quorate",
+            "quorate-kills",
+            "quorate-kit",
+            "quorate-sql",
+            "quorate-sqlite",
+            "quorate-syncs",
+        ],
         foreign: None,
         words: &[],
     },
+    Layer { folder: "tests/syncs/", ours: &[], foreign: None, words: &[] },
     Layer {
         folder: "tests/xtask/",
         ours: &[],

@@ -117,6 +117,8 @@ pub struct Control {
     pub committed_ns: AtomicU64,
     /// The same for the clients of [`Load::Leased`].
     pub leased_ns: AtomicU64,
+    /// The same for the commits of the node's [probe](crate::health).
+    pub probed_ns: AtomicU64,
 }
 
 impl Control {

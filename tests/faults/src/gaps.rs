@@ -14,7 +14,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::Result;
-use crate::cluster::{Cluster, Options};
+use crate::cluster::{Cluster, Options, Storage};
 use crate::history::{End, Operation, now_ns};
 use crate::protocol::{Load, Work};
 
@@ -164,14 +164,15 @@ pub fn measure(
         flaw: None,
         clocks_apart: false,
         has_workers: false,
-        pair: None,
+        is_pair: false,
+        storage: Storage::Memory,
     };
     let mut rows = ALL.map(|fault| Row { fault, gaps_us: Vec::new(), stall_us: 0, terms: 0 });
     let metronome = Metronome::start();
     for repeat in 0..repeats {
         let mut cluster = Cluster::start(options.clone())?;
         let (loads, seed) = (vec![Load::Own; clients], repeat as u64);
-        let work = Work { loads, pause_us, keys: 1, seed, sqlite: false };
+        let work = Work { loads, pause_us, keys: 1, seed, sqlite: false, has_probe: false };
         cluster.work(&work)?;
         for row in &mut rows {
             let (gap_us, terms, stall_us) = repeat_once(&mut cluster, row.fault, &metronome)?;

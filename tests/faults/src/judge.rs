@@ -47,6 +47,8 @@ pub enum Judge {
     Appends,
     /// The accounts.
     Money,
+    /// Ready and sound nodes commit, and guests know the age of their data.
+    Health,
 }
 
 /// A time in which some nodes were cut off from every quorum.

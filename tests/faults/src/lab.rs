@@ -38,7 +38,7 @@ const NODES_MAX: usize = 32;
 
 /// A network with its nodes' namespaces.
 ///
-/// Invariant: the filters in the kernel match `deaf`, `loss` and `is_narrow`.
+/// Invariant: the filters in the kernel match `deaf`, `loss` and `narrow`.
 #[derive(Debug)]
 pub struct Lab {
     /// The common part of the namespaces' names.
@@ -48,8 +48,8 @@ pub struct Lab {
     deaf: Vec<BTreeSet<usize>>,
     /// By node: how many of [`LOSS_UNIT`] packets to it get lost.
     loss: Vec<u32>,
-    /// By node: whether large packets to it get lost.
-    is_narrow: Vec<bool>,
+    /// By node: the senders that it receives no large packets from.
+    narrow: Vec<BTreeSet<usize>>,
     /// By node: whether a relay is between it and the bridge.
     relayed: Vec<bool>,
 }
@@ -88,7 +88,7 @@ impl Lab {
             nodes,
             deaf: vec![BTreeSet::new(); nodes],
             loss: vec![0; nodes],
-            is_narrow: vec![false; nodes],
+            narrow: vec![BTreeSet::new(); nodes],
             relayed: vec![false; nodes],
         };
         let hub = lab.hub();
@@ -183,13 +183,14 @@ impl Lab {
         self.filter_all()
     }
 
-    /// Drops the large packets to these nodes, as a path with a smaller MTU does.
+    /// Drops the large packets from these senders to these receivers, as a path with a smaller MTU
+    /// does.
     ///
     /// # Errors
     ///
     /// If `tc` fails.
-    pub fn drop_large_packets(&mut self, nodes: &[usize]) -> Result<()> {
-        nodes.iter().for_each(|node| self.is_narrow[*node] = true);
+    pub fn drop_large_packets(&mut self, from: &[usize], to: &[usize]) -> Result<()> {
+        to.iter().for_each(|node| self.narrow[*node].extend(from));
         self.filter_all()
     }
 
@@ -211,7 +212,8 @@ impl Lab {
     pub fn heal(&mut self) -> Result<()> {
         for node in 0..self.nodes {
             self.deaf[node].clear();
-            (self.loss[node], self.is_narrow[node]) = (0, false);
+            self.narrow[node].clear();
+            self.loss[node] = 0;
         }
         self.filter_all()
     }
@@ -306,8 +308,7 @@ impl Lab {
     }
 
     fn filter_command(&self, node: usize) -> String {
-        let longest = if self.is_narrow[node] { SMALL_FRAME_BYTES } else { u32::MAX };
-        let program = filter_program(&self.deaf[node], self.loss[node], longest);
+        let program = filter_program(&self.deaf[node], &self.narrow[node], self.loss[node]);
         format!(
             "filter replace dev h{node} egress protocol all pref 1 handle 1 \
              bpf bytecode {program} da\n"
@@ -330,15 +331,16 @@ fn card(node: usize) -> String {
 }
 
 /// A classic BPF program, in `tc`'s syntax, for frames on their way to a node. It drops the frames
-/// of some senders, those beyond `longest` bytes, and a share of the rest. Frames that are not
+/// of some senders, the large frames of others, and a share of the rest. Frames that are not
 /// IPv4 pass.
 ///
 /// The instructions are those of the socket filter (McCanne, Jacobson: The BSD packet filter,
 /// 1993), with Linux's extension that loads a random word.
-fn filter_program(deaf: &BTreeSet<usize>, loss: u32, longest: u32) -> String {
+fn filter_program(deaf: &BTreeSet<usize>, narrow: &BTreeSet<usize>, loss: u32) -> String {
     const LOAD_HALF: u16 = 0x28;
     const LOAD_WORD: u16 = 0x20;
     const LOAD_LENGTH: u16 = 0x80;
+    const JUMP: u16 = 0x05;
     const JUMP_IF_EQUAL: u16 = 0x15;
     const JUMP_IF_ABOVE: u16 = 0x25;
     const RETURN: u16 = 0x06;
@@ -349,20 +351,23 @@ fn filter_program(deaf: &BTreeSet<usize>, loss: u32, longest: u32) -> String {
     const PASS: u32 = 0; // TC_ACT_OK
     const DROP: u32 = 2; // TC_ACT_SHOT
 
-    let senders = deaf.len() as u8;
-    // After the senders: load the length, compare, load random, compare, pass, drop.
+    let senders = (deaf.len() + narrow.len()) as u8;
+    // After the senders: skip two, load the length, compare, load random, compare, pass, drop.
     let mut program = vec![
         (LOAD_HALF, 0, 0, TYPE_AT),
-        (JUMP_IF_EQUAL, 0, senders + 5, IPV4),
+        (JUMP_IF_EQUAL, 0, senders + 6, IPV4),
         (LOAD_WORD, 0, 0, SENDER_AT),
     ];
-    for (place, sender) in deaf.iter().enumerate() {
-        let to_drop = senders - place as u8 - 1 + 5;
-        program.push((JUMP_IF_EQUAL, to_drop, 0, address(*sender).into()));
+    let to_drop = deaf.iter().map(|sender| (sender, 6));
+    let to_length = narrow.iter().map(|sender| (sender, 1));
+    for (place, (sender, target)) in to_drop.chain(to_length).enumerate() {
+        let later_senders = senders - place as u8 - 1;
+        program.push((JUMP_IF_EQUAL, later_senders + target, 0, address(*sender).into()));
     }
     let highest_passed = u64::from(u32::MAX) * u64::from(LOSS_UNIT - loss) / u64::from(LOSS_UNIT);
+    program.push((JUMP, 0, 0, 2));
     program.push((LOAD_LENGTH, 0, 0, 0));
-    program.push((JUMP_IF_ABOVE, 3, 0, longest));
+    program.push((JUMP_IF_ABOVE, 3, 0, SMALL_FRAME_BYTES));
     program.push((LOAD_WORD, 0, 0, RANDOM));
     program.push((JUMP_IF_ABOVE, 1, 0, highest_passed as u32));
     program.push((RETURN, 0, 0, PASS));
@@ -465,19 +470,20 @@ mod tests {
 
     #[test]
     fn the_filter_drops_its_senders_and_counts_its_jumps() {
-        let program = filter_program(&BTreeSet::from([0, 2]), 0, 1_400);
+        let program = filter_program(&BTreeSet::from([0]), &BTreeSet::from([2]), 0);
         assert_eq!(
             program,
-            "'11,40 0 0 12,21 0 7 2048,32 0 0 26,21 6 0 173211649,21 5 0 173211651,\
+            "'12,40 0 0 12,21 0 8 2048,32 0 0 26,21 7 0 173211649,21 1 0 173211651,5 0 0 2,\
              128 0 0 0,37 3 0 1400,32 0 0 4294963256,37 1 0 4294967295,6 0 0 0,6 0 0 2'"
         );
     }
 
     #[test]
     fn loss_is_a_share_of_all_random_words() {
-        let program = filter_program(&BTreeSet::new(), 250, u32::MAX);
+        let nobody = BTreeSet::new();
+        let program = filter_program(&nobody, &nobody, 250);
         assert!(program.contains("37 1 0 3221225471"), "{program}");
-        assert!(filter_program(&BTreeSet::new(), LOSS_UNIT, u32::MAX).contains("37 1 0 0,"));
+        assert!(filter_program(&nobody, &nobody, LOSS_UNIT).contains("37 1 0 0,"));
     }
 
     #[test]

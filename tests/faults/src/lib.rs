@@ -18,6 +18,8 @@ pub mod client;
 pub mod cluster;
 pub mod current;
 pub mod gaps;
+pub mod gray;
+pub mod health;
 pub mod history;
 pub mod judge;
 pub mod lab;

@@ -95,7 +95,7 @@ struct PairArguments {
     /// Only the faults whose names contain one of these.
     faults: Vec<String>,
     /// How many faults, each followed by the pair's return.
-    #[arg(long, default_value_t = 17, value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(long, default_value_t = 18, value_parser = clap::value_parser!(u32).range(1..))]
     cycles: u32,
     /// How many pairs run side by side.
     #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u32).range(1..=64))]
@@ -222,9 +222,9 @@ fn mix_for(time: Duration, only: Option<usize>, run: Run) -> bool {
 
 /// True if every flaw is found by the judge that is there for it.
 fn prove() -> bool {
-    let scenario = scenarios::ALL.iter().find(|s| s.name == "partition").expect("is there");
     let mut all_found = true;
-    for (flaw, judge) in scenarios::FLAWS {
+    for (flaw, name, judge) in scenarios::FLAWS {
+        let scenario = scenarios::ALL.iter().find(|it| it.name == *name).expect("is there");
         let run = Run { nodes: 3, seed: 1, mix: MIX, flaw: Some(*flaw), sqlite: false };
         let result = scenario.run(&run);
         let noticed = match &result {

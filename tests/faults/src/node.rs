@@ -20,7 +20,7 @@ use quorate_kit::process::end_with_parent;
 use crate::client::{self, Client, Control};
 use crate::history::{Writer, now_ns};
 use crate::protocol::{Command, Errand, Load, PairView, Report, Setup, Work};
-use crate::{Result, Trouble, current};
+use crate::{Result, Trouble, current, health};
 
 /// The variable that selects a node's log output on standard error, as in `quorate_cluster=debug`.
 const LOG_VARIABLE: &str = "QUORATE_LOG";
@@ -165,7 +165,11 @@ impl Node {
             }
             Command::Progress => {
                 let since = now_ns();
-                while self.control.acknowledged_ns.load(Ordering::Relaxed) < since {
+                let has_probe = self.work.as_ref().is_some_and(|work| work.has_probe);
+                let Control { acknowledged_ns, probed_ns, .. } = &*self.control;
+                while acknowledged_ns.load(Ordering::Relaxed) < since
+                    || has_probe && probed_ns.load(Ordering::Relaxed) < since
+                {
                     thread::sleep(REACH_STEP);
                 }
                 self.done();
@@ -185,6 +189,7 @@ impl Node {
                 let database = self.database.clone();
                 thread::spawn(move || client::commit_large(&database));
             }
+            Command::DelaySyncs { ms } => quorate_syncs::delay(ms),
             Command::Rest => {
                 self.control.rest.store(true, Ordering::Relaxed);
                 for client in self.clients.drain(..) {
@@ -239,11 +244,10 @@ impl Node {
         for load in &work.loads {
             let mut client = self.client(*load, work)?;
             let control = Arc::clone(&self.control);
-            self.clients.push(thread::spawn(move || {
-                client.run(&control).inspect_err(|trouble| {
-                    say(&Report::Failed { reason: trouble.to_string() });
-                })
-            }));
+            self.clients.push(spawn_client(move || client.run(&control)));
+        }
+        if work.has_probe {
+            self.clients.extend(health::probe::start(&self.database, &self.setup, &self.control));
         }
         Ok(())
     }
@@ -273,6 +277,14 @@ impl Node {
     fn done(&self) {
         say(&Report::Done { index: self.database.visible_index().0 });
     }
+}
+
+/// Runs a client in a thread of its own, and reports its failure at once.
+pub(crate) fn spawn_client(
+    run: impl FnOnce() -> Result<()> + Send + 'static,
+) -> JoinHandle<Result<()>> {
+    let report = |trouble: &Trouble| say(&Report::Failed { reason: trouble.to_string() });
+    thread::spawn(move || run().inspect_err(report))
 }
 
 fn shared_name(node: usize) -> String {

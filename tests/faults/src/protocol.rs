@@ -45,6 +45,8 @@ pub enum Flaw {
     LostWrites,
     /// Runs transactions that should be serializable on a snapshot only.
     WriteSkew,
+    /// Calls itself ready although it cannot commit.
+    AlwaysReady,
 }
 
 /// The clients' workload.
@@ -60,6 +62,8 @@ pub struct Work {
     pub seed: u64,
     /// The data is in a SQLite file, and not in classes.
     pub sqlite: bool,
+    /// Each node also has a probe for the [judge of health](crate::health).
+    pub has_probe: bool,
 }
 
 /// Kinds of operations.
@@ -111,7 +115,7 @@ pub enum Command {
     /// Start the clients of the scenario of [current reads](crate::current).
     ReadCurrent,
     /// Answered by [`Report::Done`] once an operation that began after this command is
-    /// acknowledged.
+    /// acknowledged, and the probe has committed too.
     Progress,
     /// Read everything at the end, as one more client. Answered by [`Report::Done`].
     Audit {
@@ -122,6 +126,11 @@ pub enum Command {
     Operate(Errand),
     /// Begin a commit that fills several packets. Its outcome does not matter.
     CommitLarge,
+    /// Let each sync take this much longer, in milliseconds.
+    DelaySyncs {
+        /// The delay.
+        ms: u64,
+    },
     /// Let the clients finish their operations, and start no more. Answered by [`Report::Done`].
     Rest,
     /// Wait until this log index is visible. Answered by [`Report::Reached`].

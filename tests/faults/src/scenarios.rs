@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use quorate_kit::Random;
 
-use crate::cluster::{self, Cluster, Options};
+use crate::cluster::{self, Cluster, Options, Storage};
+use crate::health::{self, Sound};
 use crate::history::now_ns;
 use crate::judge::{self, CutOff, Judge, Judged, Violation};
-use crate::nemesis;
 use crate::protocol::{Errand, Flaw, Load, Work};
-use crate::{Result, Trouble};
+use crate::{Result, Trouble, gray, nemesis};
 
 /// How long a fault is held at least.
 const HOLD: Duration = Duration::from_millis(800);
@@ -39,6 +39,7 @@ pub struct Scenario {
     /// Terms that must begin while clients work.
     terms_min: u64,
     clocks_apart: bool,
+    storage: Storage,
     run: fn(&mut Stage) -> Result<()>,
 }
 
@@ -65,6 +66,8 @@ pub struct Stage {
     pub random: Random,
     /// The periods in which nodes had no quorum.
     pub cut_off: Vec<CutOff>,
+    /// The periods in which nodes had to commit.
+    pub sound: Vec<Sound>,
     /// How long a random mix of faults goes on.
     pub mix: Duration,
     /// How many times longer than usual the mix and its faults last.
@@ -90,17 +93,25 @@ pub const ALL: &[Scenario] = &[
         clocks_apart: true,
         ..Scenario::new("clocks", "clocks hours apart, SIGKILL, SIGSTOP", &[3], 1, clocks)
     },
+    Scenario::new("large-in", "no large packets to a node", &[3], 1, gray::no_large_packets_in),
+    Scenario::new("large-out", "none from a node", &[3], 1, gray::no_large_packets_out),
+    Scenario::new("starved", "the leader runs 20 ms in each 370", &[3], 1, gray::starved_leader),
+    Scenario {
+        storage: Storage::Disk,
+        ..Scenario::new("slow-disk", "the leader's syncs take 500 ms", &[3], 1, gray::slow_disk)
+    },
     Scenario::new("twins", "two processes of one node", &[3], 0, twins),
     Scenario::new("operators", "a node added and removed, ranks, SIGKILL", &[3], 2, operators),
     Scenario::new("recovery", "a majority lost, the cluster formed again", &[3, 5], 0, recovery),
     Scenario::new("mix", "faults at random, several at a time", &[3, 5], 1, nemesis::mix),
 ];
 
-/// Faults of the nodes themselves, each with the judge that must notice it.
-pub const FLAWS: &[(Flaw, Judge)] = &[
-    (Flaw::StaleReads, Judge::Registers),
-    (Flaw::LostWrites, Judge::Appends),
-    (Flaw::WriteSkew, Judge::Transactions),
+/// Faults of the nodes themselves, each with a scenario and the judge that must notice it there.
+pub const FLAWS: &[(Flaw, &str, Judge)] = &[
+    (Flaw::StaleReads, "partition", Judge::Registers),
+    (Flaw::LostWrites, "partition", Judge::Appends),
+    (Flaw::WriteSkew, "partition", Judge::Transactions),
+    (Flaw::AlwaysReady, "large-in", Judge::Health),
 ];
 
 impl Scenario {
@@ -111,7 +122,7 @@ impl Scenario {
         terms_min: u64,
         run: fn(&mut Stage) -> Result<()>,
     ) -> Self {
-        Self { name, what, sizes, terms_min, clocks_apart: false, run }
+        Self { name, what, sizes, terms_min, clocks_apart: false, storage: Storage::Memory, run }
     }
 
     /// Why it cannot be run here, where others can; none if it can.
@@ -135,13 +146,15 @@ impl Scenario {
             flaw: run.flaw,
             clocks_apart: self.clocks_apart,
             has_workers: false,
-            pair: None,
+            is_pair: false,
+            storage: self.storage,
         };
         let cluster = Cluster::start(options)?;
         let mut stage = Stage {
             cluster,
             random: Random::new(run.seed),
             cut_off: Vec::new(),
+            sound: Vec::new(),
             mix: run.mix,
             // Some faults must outlast the three seconds after which a file's writer is evicted.
             stretch: if run.sqlite { 4 } else { 1 },
@@ -153,6 +166,7 @@ impl Scenario {
             keys: KEYS,
             seed: run.seed,
             sqlite: run.sqlite,
+            has_probe: true,
         };
         let verdict = stage.play(self, &work);
         match verdict {
@@ -190,6 +204,9 @@ impl Stage {
         let terms = self.cluster.term() - term;
         let verdict = judge::judge(&history, work.keys, &self.cut_off);
         let Ok(judged) = verdict else { return Ok(verdict) };
+        if let Err(what) = health::judge(&health::read(self.cluster.directory())?, &self.sound) {
+            return Ok(Err(Violation { broken: vec![(Judge::Health, what)], more: String::new() }));
+        }
         let judged = Judged { terms, ..judged };
         let enough = judged.acknowledged >= ACKNOWLEDGED_MIN
             && judged.registers >= REGISTERS_MIN
@@ -222,7 +239,7 @@ impl Stage {
     }
 
     /// The leader, and a follower.
-    fn roles(&mut self) -> Result<(usize, usize)> {
+    pub(crate) fn roles(&mut self) -> Result<(usize, usize)> {
         let leader = self.cluster.await_leader()?;
         let followers = self.all_but(&[leader]);
         Ok((leader, *self.random.pick(&followers)))
@@ -244,7 +261,7 @@ impl Stage {
     }
 
     /// Restores the network, and waits for progress on every node.
-    fn heal(&mut self) -> Result<()> {
+    pub(crate) fn heal(&mut self) -> Result<()> {
         self.cluster.lab().heal()?;
         self.go_on()
     }

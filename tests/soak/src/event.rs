@@ -7,11 +7,11 @@ use std::time::{Duration, Instant};
 use clap::ValueEnum;
 use quorate_kit::process::Signal;
 use quorate_kit::{Relay, Result};
+use quorate_syncs::HANGS_MS;
 
 use crate::cluster::{ALL, Cluster, RELAYED};
 use crate::protocol::{NODES, Order};
 use crate::schema::Part;
-use crate::syncs::HANGS_MS;
 use crate::watch::{Figures, Watch};
 
 /// Longer than the default election timeout.

@@ -11,7 +11,6 @@ use quorate_kills::work;
 use quorate_kit::{Result, Trouble};
 
 use crate::protocol::{Meter, PROCESSES_MAX};
-use crate::syncs;
 
 /// The size of an item's fields.
 pub(crate) const ITEM_BYTES: u64 = 200;
@@ -113,14 +112,14 @@ pub(crate) struct Gauges {
 impl Gauges {
     pub(crate) fn read(&self) -> Meter {
         let (wait_ms, stall_ms) = (self.wait_ms.load(Relaxed), self.stall_ms.load(Relaxed));
-        let sync_ms = syncs::longest_ms();
+        let sync_ms = quorate_syncs::longest_ms();
         Meter { commits: self.commits.load(Relaxed), wait_ms, stall_ms, sync_ms }
     }
 
     pub(crate) fn reset(&self) {
         self.wait_ms.store(0, Relaxed);
         self.stall_ms.store(0, Relaxed);
-        syncs::forget();
+        quorate_syncs::forget();
     }
 
     /// Measures for ever by how much the machine prolongs a short sleep.

@@ -24,7 +24,6 @@ mod recent;
 mod schema;
 mod soak;
 mod stalls;
-mod syncs;
 mod upgrade;
 mod watch;
 

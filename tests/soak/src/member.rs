@@ -21,7 +21,6 @@ use crate::items::{self, Gauges};
 use crate::protocol::{NODES, Order, Setup, Status};
 #[cfg(feature = "since-7988771f")]
 use crate::recent;
-use crate::syncs;
 
 /// How long a node waits for the others, which may have gigabytes to read.
 const CONNECT_MS: u64 = 600_000;
@@ -124,7 +123,7 @@ impl Member {
                 let cluster = self.database.cluster().ok_or_else(no_node)?;
                 cluster.transfer_leadership(NodeId(node as u32)).map_err(Trouble::new)?;
             }
-            Order::DelaySyncs(ms) => syncs::delay(ms),
+            Order::DelaySyncs(ms) => quorate_syncs::delay(ms),
             #[cfg(feature = "since-7988771f")]
             Order::Recent(order) => return recent::obey(&self.database, order),
             #[cfg(not(feature = "since-7988771f"))]

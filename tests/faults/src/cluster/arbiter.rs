@@ -14,7 +14,7 @@ impl Cluster {
     ///
     /// If it cannot be started.
     pub fn start_arbiter(&mut self) -> Result<()> {
-        if self.options.pair.is_none() || self.arbiter.is_some() {
+        if !self.options.is_pair || self.arbiter.is_some() {
             return Ok(());
         }
         let this = std::env::current_exe().map_err(Trouble::doing("finding this program"))?;

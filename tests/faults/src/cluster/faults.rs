@@ -102,6 +102,15 @@ impl Cluster {
         self.send(node, &Command::CommitLarge)
     }
 
+    /// Lets each sync of the node take this many milliseconds longer.
+    ///
+    /// # Errors
+    ///
+    /// If the node is dead.
+    pub fn delay_syncs(&mut self, node: usize, ms: u64) -> Result<()> {
+        self.send(node, &Command::DelaySyncs { ms })
+    }
+
     /// Delays all packets to and from the node.
     ///
     /// # Errors

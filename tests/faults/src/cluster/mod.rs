@@ -45,8 +45,10 @@ pub struct Options {
     pub clocks_apart: bool,
     /// Whether each node shares its database, for [`Cluster::read_current`].
     pub has_workers: bool,
-    /// Makes two nodes a pair with an arbiter. Other clusters are in memory.
-    pub pair: Option<Storage>,
+    /// Whether the two nodes have an arbiter.
+    pub is_pair: bool,
+    /// Where the nodes keep their data.
+    pub storage: Storage,
 }
 
 /// Where nodes keep their data.
@@ -373,7 +375,7 @@ impl Cluster {
 
     fn setup(&self, node: usize, life: usize, ahead_s: usize) -> Setup {
         let addresses = (0..self.size()).map(|node| format!("{}:{PORT}", lab::address(node)));
-        let has_disk = self.options.pair == Some(Storage::Disk);
+        let has_disk = self.options.storage == Storage::Disk;
         Setup {
             node,
             life,
@@ -385,7 +387,7 @@ impl Cluster {
             conductor_ns: history::now_ns(),
             flaw: self.options.flaw,
             has_worker: self.options.has_workers,
-            arbiter: self.options.pair.map(|_| format!("{}:{PORT}", lab::address(self.size()))),
+            arbiter: self.options.is_pair.then(|| format!("{}:{PORT}", lab::address(self.size()))),
             folder: has_disk.then(|| self.directory.path().join(format!("{node}-data"))),
         }
     }

@@ -14,7 +14,7 @@ use std::{fmt, fs, io};
 
 use quorate_kit::{PATIENCE, Random};
 
-use crate::cluster::{Cluster, Options};
+use crate::cluster::{Cluster, Options, Storage};
 use crate::gaps::Metronome;
 use crate::history::now_ns;
 use crate::protocol::Flaw;
@@ -86,7 +86,8 @@ pub fn run(seed: u64, flaw: Option<Flaw>) -> Result<Verdict> {
         flaw,
         clocks_apart: false,
         has_workers: true,
-        pair: None,
+        is_pair: false,
+        storage: Storage::Memory,
     };
     let cluster = Cluster::start(options)?;
     let mut stage = Stage {

@@ -15,6 +15,7 @@ use quorate_kit::{PATIENCE, Random, side_by_side};
 
 use crate::cluster::{Cluster, Options, Storage};
 use crate::gaps::Metronome;
+use crate::health;
 use crate::history::{End, now_ns};
 use crate::judge::{self, CutOff};
 use crate::protocol::{Flaw, Load, PairView, Work};
@@ -115,7 +116,8 @@ fn run_one(plan: &Plan, seed: u64, faults: &[Fault]) -> Result<(Vec<Measured>, S
         flaw: plan.flaw,
         clocks_apart: false,
         has_workers: false,
-        pair: Some(plan.storage),
+        is_pair: true,
+        storage: plan.storage,
     };
     let mut stage = Stage {
         cluster: Cluster::start(options)?,
@@ -139,7 +141,14 @@ fn run_one(plan: &Plan, seed: u64, faults: &[Fault]) -> Result<(Vec<Measured>, S
 impl Stage {
     fn play(&mut self, seed: u64, faults: &[Fault]) -> Result<(Vec<Measured>, String)> {
         let loads = LOADS.to_vec();
-        self.cluster.work(&Work { loads, pause_us: PAUSE_US, keys: KEYS, seed, sqlite: false })?;
+        self.cluster.work(&Work {
+            loads,
+            pause_us: PAUSE_US,
+            keys: KEYS,
+            seed,
+            sqlite: false,
+            has_probe: true,
+        })?;
         self.await_whole()?;
         self.await_work()?;
         let (term, metronome) = (self.cluster.term(), Metronome::start());
@@ -148,6 +157,8 @@ impl Stage {
         let history = self.cluster.finish()?;
         let mut judged = judge::judge(&history, KEYS, &self.cut_off)
             .map_err(|violation| Trouble::new(format!("VIOLATION: {violation}")))?;
+        health::judge(&health::read(self.cluster.directory())?, &[])
+            .map_err(|violation| Trouble::new(format!("VIOLATION: Health: {violation}")))?;
         judged.terms = self.cluster.term() - term;
         let leased = history.iter().filter(|it| it.load == Load::Leased && it.end == End::Ok);
         let judged = format!("{judged}, {} reads under a lease", leased.count());

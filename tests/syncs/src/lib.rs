@@ -1,5 +1,6 @@
-//! A slow disk: this program defines `fsync` and `fdatasync`, and the linker prefers them to the C
-//! library's. They wait, and then make the real system call.
+//! A slow disk: this crate defines `fsync` and `fdatasync`, and the linker prefers them to the C
+//! library's. They wait, and then make the real system call. That affects the whole program, so
+//! they are not in `quorate-kit`.
 
 #![allow(unsafe_code)] // replacing a function of the C library needs its unmangled name
 
@@ -11,22 +12,23 @@ use std::time::{Duration, Instant};
 use nix::libc;
 
 /// The delay of a disk that hangs.
-pub(crate) const HANGS_MS: u64 = u64::MAX;
+pub const HANGS_MS: u64 = u64::MAX;
 
 static DELAY_MS: AtomicU64 = AtomicU64::new(0);
 static LONGEST_MS: AtomicU64 = AtomicU64::new(0);
 
 /// The longest sync since [`forget`], without the delay.
-pub(crate) fn longest_ms() -> u64 {
+pub fn longest_ms() -> u64 {
     LONGEST_MS.load(Ordering::Relaxed)
 }
 
-pub(crate) fn forget() {
+/// Forgets the longest sync.
+pub fn forget() {
     LONGEST_MS.store(0, Ordering::Relaxed);
 }
 
 /// Sets the delay of all syncs of this process, also of those that wait already.
-pub(crate) fn delay(ms: u64) {
+pub fn delay(ms: u64) {
     DELAY_MS.store(ms, Ordering::Relaxed);
 }
 
