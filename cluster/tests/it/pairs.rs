@@ -337,6 +337,17 @@ fn a_node_whose_disk_is_full_or_hangs_is_left_behind_until_it_stores_again() {
     }
 }
 
+#[test]
+fn a_node_whose_disk_hangs_as_it_gets_the_lead_does_not_win() {
+    let mut mini = mini_pair();
+    let sound = mini.leader().unwrap();
+    let ill = 1 - sound;
+    mini.nodes[ill].stalled = true;
+    mini.operate(sound, AdminRequest::TransferLeadership { to: NodeId(ill as u32) });
+    mini.run(3_000);
+    mini.commit(sound, "without the other");
+}
+
 mod slow {
     use quorate_cluster::{AdminClient, Durability, OpenError, Options};
 

@@ -233,6 +233,10 @@ fn claims_for_stall(view: &View<'_>, peer: Identity) -> bool {
     let Some(stalled_ms) = view.stalled_with(peer) else { return false };
     let is_follower = view.core.leader() == Some(peer);
     plant!(view.node.settings, SickNodeClaims, return !is_follower);
+    // A candidate whose disk hangs waits in vain too, and may notice that before it is overdue.
+    if view.core.waited() >= view.core.election_time() {
+        return false;
+    }
     // A follower of an older release never claims for a stall, so waiting for it would be in vain.
     if !is_follower && !view.node.peers.watches_own_progress(peer.node) {
         return true;
