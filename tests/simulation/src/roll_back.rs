@@ -120,8 +120,10 @@ impl World {
         else {
             return;
         };
-        self.copies.starts_left = left.checked_sub(1);
-        if left == 0 {
+        // In a pair it would continue alone, so the manual has the other node go first.
+        let is_first = self.pair.is_some() && !self.has_other_won(slot);
+        self.copies.starts_left = left.checked_sub(1).filter(|_| !is_first);
+        if self.copies.starts_left.is_none() {
             self.note(|| format!("the files of {slot} are copied, as nobody caught it in time"));
             self.machines[slot].copy_files();
         }

@@ -19,6 +19,14 @@ impl World {
             && (0..self.nodes.len()).any(|slot| slot != victim && self.is_sure_to_win(slot))
     }
 
+    /// Whether this node's arbiter shows that another node has gone on alone.
+    pub(crate) fn has_other_won(&self, slot: usize) -> bool {
+        let pair = self.pair();
+        let record = pair.ways[slot].arbiter.and_then(|at| pair.arbiters[at].record());
+        let winner = record.and_then(|record| record.round.winner);
+        winner.is_some_and(|winner| winner.node.0 as usize != self.node_of(slot))
+    }
+
     /// Whether a node has lost its data, or will if it gives up leaving.
     pub(super) fn is_record_needed(&self) -> bool {
         let may_lose_data = |slot: usize| {
