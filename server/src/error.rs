@@ -23,8 +23,9 @@ pub enum Error {
     /// The node may not take part with this data directory, however often it is started.
     #[error(
         "this node was removed from the cluster, or replaced after a recovery, and its id cannot \
-         be reused. Its data directory is unchanged. To add it as a new node, start it with a new \
-         data directory and set `join`"
+         be reused. Its data directory is unchanged, and `quorate backup inspect` lists its \
+         commits. To add it as a new node, run `quorate member add`, and start it with a new data \
+         directory and `join`"
     )]
     Removed,
     /// The start was cancelled.

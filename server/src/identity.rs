@@ -82,6 +82,18 @@ impl Identity {
         &own.expect("the list has this node").address
     }
 
+    /// The nodes with the addresses of this list, if that has one for each in the order of ids.
+    /// Whether the operator meant that order is not known.
+    pub(crate) fn in_order_of(&self, list: &[String]) -> Option<Vec<Member>> {
+        let listed = Member::of_list(list);
+        let mut nodes = self.nodes.clone();
+        nodes.sort_by_key(|member| member.id);
+        (listed.len() == nodes.len()).then(|| {
+            let moved = |(old, new): (Member, Member)| Member { address: new.address, ..old };
+            nodes.into_iter().zip(listed).map(moved).collect()
+        })
+    }
+
     /// The list as the library takes it, with placeholders for the ids that are gone.
     pub(crate) fn list(&self) -> Vec<ClusterNodeParams> {
         let ids = self.nodes.iter().map(|member| member.id as usize + 1).max().unwrap_or(0);

@@ -158,7 +158,11 @@ pub(crate) fn alone(settings: &Settings, own: DatabaseParams) -> Result<Options,
 
 /// The parameters of a node at this place, checked. Reads certificates and secrets.
 pub(crate) fn cluster(settings: &Settings, identity: &Identity) -> Result<ClusterParams, Error> {
-    let mut params = ClusterParams::new(identity.node_id, identity.list());
+    // Other nodes may have swapped addresses, which looks just like a list in another order.
+    let others = identity.in_order_of(&settings.nodes()).unwrap_or_default();
+    let others = others.into_iter().map(|member| (member.id, member.address)).collect();
+    let mut params =
+        ClusterParams::new(identity.node_id, identity.list()).with_other_addresses(others);
     if let Some(listen) = settings.port(LISTEN) {
         params = params.with_listen(listen);
     }

@@ -54,6 +54,15 @@ impl fmt::Display for Source {
     }
 }
 
+/// What an address has in common with this node's, from least to most.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Nearness {
+    Elsewhere,
+    Machine,
+    MachineAndPort,
+    Same,
+}
+
 /// All that is known without the network.
 #[derive(Debug)]
 pub(crate) struct Evidence<'s> {
@@ -117,7 +126,36 @@ impl<'s> Evidence<'s> {
                 member.address = address.to_owned();
             }
         }
+        let address_in = |nodes: &[Member]| {
+            nodes.iter().find(|it| it.id == saved.node_id).map(|it| it.address.clone())
+        };
+        // A swap looks like a list in another order, except that this node is at its new address.
+        if let Some(in_order) = saved.in_order_of(&listed)
+            && let Some((old, new)) = address_in(&nodes).zip(address_in(&in_order))
+            && old != new
+            && self.nearness(&new) > self.nearness(&old)
+        {
+            nodes = in_order;
+        }
         self.at(saved.node_id, Source::Folder, nodes).map(Some)
+    }
+
+    /// How well an address fits this node. May ask a name server.
+    fn nearness(&self, address: &str) -> Nearness {
+        let listen = self.settings.text(LISTEN);
+        if let Some(own) = self.settings.own_address() {
+            let is_own = address.eq_ignore_ascii_case(own);
+            return if is_own { Nearness::Same } else { Nearness::Elsewhere };
+        }
+        if listen == Some(address) {
+            return Nearness::Same;
+        }
+        if !self.machine.is_named_in(address) && !self.machine.is_found_at(address) {
+            return Nearness::Elsewhere;
+        }
+        let port = |address| host_and_port(address).map(|(_, port)| port);
+        let has_port = listen.is_some_and(|listen| port(listen) == port(address));
+        if has_port { Nearness::MachineAndPort } else { Nearness::Machine }
     }
 
     /// This node's place among these nodes, if they have one for it. The nodes of `taken` run

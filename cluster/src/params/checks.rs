@@ -241,6 +241,18 @@ impl Checked {
         &self.addresses
     }
 
+    /// The other addresses that could also stand in the list. The rest may be long outdated, so
+    /// they are no reason to refuse a start.
+    pub(crate) fn other_addresses(&self) -> Vec<(NodeId, Address)> {
+        let usable = |(node, text): &(u32, String)| {
+            let address = Address::given(text).ok()?;
+            let is_allowed = address.is_local() || self.tls.is_some() || self.params.insecure;
+            let fits = address.network() == self.params.nw_type;
+            (is_allowed && fits).then_some((NodeId(*node), address))
+        };
+        self.params.other_addresses.iter().filter_map(usable).collect()
+    }
+
     /// Where this node listens, if not at its address in the list.
     pub(crate) fn listen(&self) -> Option<&Address> {
         self.listen.as_ref()

@@ -194,6 +194,8 @@ pub struct ClusterParams {
     pub(crate) waits_endlessly: bool,
     /// See [`ClusterParams::with_listen_setting`].
     pub(crate) listen_setting: Option<&'static str>,
+    /// See [`ClusterParams::with_other_addresses`].
+    pub(crate) other_addresses: Vec<(u32, String)>,
     /// The budget that the defaults were taken from.
     budget: MemoryBudget,
 }
@@ -255,6 +257,7 @@ impl ClusterParams {
             link_silence_ms: 0,
             has_program: true,
             waits_endlessly: false,
+            other_addresses: Vec::new(),
             listen_setting: None,
             budget,
         }
@@ -315,6 +318,14 @@ impl ClusterParams {
     /// Calls of procedures that it lacks wait for such a voter meanwhile.
     pub fn without_program(mut self) -> Self {
         self.has_program = false;
+        self
+    }
+
+    /// Addresses at which these nodes may be now. Each is tried only while its node is absent, and
+    /// counts only if that node answers there.
+    #[doc(hidden)]
+    pub fn with_other_addresses(mut self, addresses: Vec<(u32, String)>) -> Self {
+        self.other_addresses = addresses;
         self
     }
 

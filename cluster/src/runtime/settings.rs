@@ -83,6 +83,7 @@ fn transport_settings(checked: &Checked, birth: Birth) -> TransportSettings {
     TransportSettings {
         card,
         addresses: checked.addresses().to_vec(),
+        other_addresses: checked.other_addresses(),
         listen: checked.listen().cloned(),
         options,
         takes_all_users: params.insecure

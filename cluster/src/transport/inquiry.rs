@@ -6,7 +6,8 @@
 //! * An address that an operator has set in the member list takes precedence over this node's own
 //!   settings. After a move of the whole cluster only the settings are right, and changing the list
 //!   needs a quorum. So while a node does not answer at its listed address, it is sought at that of
-//!   the settings.
+//!   the settings. A served node takes its list from its data directory, so it passes those of its
+//!   settings separately.
 
 use std::task::Poll;
 
@@ -80,7 +81,21 @@ impl Transport {
     /// The address of this node's settings for `node`, if the member list has another.
     pub(crate) fn other_address(&self, node: NodeId) -> Option<&Address> {
         let Place::At(listed) = &self.links.get(node.0 as usize)?.place else { return None };
-        self.settings.addresses.get(node.0 as usize)?.as_ref().filter(|own| *own != listed)
+        let given = self.settings.addresses.get(node.0 as usize).and_then(Option::as_ref);
+        let others = self.settings.other_addresses.iter();
+        let mut others = others.filter(|(id, other)| *id == node && !self.is_taken(other));
+        let other = others.next().map(|(_, other)| other);
+        given.into_iter().chain(other).find(|address| *address != listed)
+    }
+
+    /// Whether this node or a connected one is at this address, as when the settings only have
+    /// the nodes in another order.
+    fn is_taken(&self, address: &Address) -> bool {
+        let own = self.settings.card.identity.node;
+        (0..).map(NodeId).zip(&self.links).any(|(node, link)| {
+            let is_there = node == own || link.up && !link.has_moved;
+            is_there && matches!(&link.place, Place::At(place) if place == address)
+        })
     }
 
     /// Where inquiries after `node` go now, in the order of [`Inquiries`].

@@ -133,6 +133,8 @@ pub(crate) struct TransportSettings {
     pub(crate) card: Card,
     /// The nodes' addresses, by node id.
     pub(crate) addresses: Vec<Option<Address>>,
+    /// Where absent nodes are sought too; see [`inquiry`].
+    pub(crate) other_addresses: Vec<(NodeId, Address)>,
     /// Where this node listens, if not at its address in the list.
     pub(crate) listen: Option<Address>,
     pub(crate) options: SocketOptions,

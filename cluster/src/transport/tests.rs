@@ -79,6 +79,7 @@ impl Net {
         let settings = TransportSettings {
             card,
             addresses: self.addresses(names),
+            other_addresses: Vec::new(),
             listen: None,
             options,
             takes_all_users: false,

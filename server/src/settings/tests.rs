@@ -270,3 +270,21 @@ fn the_folders_list_counts_until_the_operator_writes_a_new_address() {
     assert_eq!(list("nodes = 'x:1,b:1,c:3'"), "x:1,removed,c:3,d:1");
     assert_eq!(list("address = 'c:4'"), "a:1,removed,c:4,d:1");
 }
+
+#[test]
+fn another_order_is_a_swap_only_if_this_node_is_at_its_new_address() {
+    let desk = Desk::new();
+    let saved = desk.place("nodes = 'a:1,b:1,c:1'", "a").unwrap();
+    saved.save(&desk.0.path().join("etc/data")).unwrap();
+    let list = |lines: &str, machine| {
+        let place = desk.place(lines, machine)?;
+        Ok::<_, String>(
+            place.list().into_iter().map(|node| node.addr).collect::<Vec<_>>().join(","),
+        )
+    };
+    assert_eq!(list("nodes = 'b:1,a:1,c:1'", "a").unwrap(), "a:1,b:1,c:1");
+    assert_eq!(list("nodes = 'b:1,a:1,c:1'", "b").unwrap(), "b:1,a:1,c:1");
+    assert_eq!(list("nodes = 'b:1,c:1,d:1'", "b").unwrap(), "b:1,c:1,d:1");
+    assert_refused(list("nodes = 'a:1,b:1,c:1'", "b"), "Give each machine its own data");
+    assert_refused(list("nodes = 'c:1,a:1,b:1'", "b"), "Give each machine its own data");
+}
