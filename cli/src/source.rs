@@ -473,7 +473,7 @@ pub(crate) fn of_node(folder: &Path) -> String {
     format!(
         "cannot open {}: it is the data directory of a cluster node, not of a standalone database. \
          With the node running, use `quorate shell --node ADDR` or `quorate backup --node ADDR \
-         FILE`",
+         FILE`. For a stopped node, pass --to to `quorate backup save`",
         folder.display()
     )
 }

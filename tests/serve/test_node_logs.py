@@ -56,7 +56,8 @@ def test_what_the_log_cannot_give_is_refused(site: Site) -> None:
     site.quorate("query", "CREATE TABLE t (x INTEGER)", "INSERT INTO t VALUES (1)")
     since = newest(site, "full")
     site.quorate("query", "CREATE TABLE u (x INTEGER)")
-    assert site.refusal("backup", "inspect", node.folder), "the node is running"
+    assert "Stop it first" in site.refusal("backup", "inspect", node.folder)
+    assert "Stop it first" in site.refusal("backup", "save", node.folder, "out", "--to", since)
     stop(site, node)
     save = "backup", "save", node.folder, "out"
     assert "only up to log index" in site.refusal(*save, "--to", 1_000_000)

@@ -6,12 +6,13 @@ pub(crate) mod options;
 
 use std::error::Error;
 use std::fs::File;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use quorate::doctor::{self, DoctorError};
 use quorate::{
-    Backup, BackupInfo, Database, DatabaseParams, Dictionary, Index, Key, NewFile, NodeLog,
-    Options, RestoreError, StoppedNode,
+    Backup, BackupInfo, Database, DatabaseParams, Dictionary, DurableError, Index, Key, NewFile,
+    NodeLog, Options, RestoreError, StoppedNode,
 };
 
 pub(crate) use self::cluster::of_cluster;
@@ -60,6 +61,23 @@ fn is_of_node(folder: &Path) -> bool {
         && matches!(doctor::examine(folder), Err(DoctorError::OtherKind))
 }
 
+/// Refuses the folder of a running node, which `is_of_node` cannot examine.
+fn expect_stopped(folder: &Path) -> Result<(), Box<dyn Error>> {
+    if folder.join("log/schema").exists() {
+        return Ok(());
+    }
+    match doctor::examine(folder) {
+        Err(DoctorError::Folder(DurableError::Folder { source, .. }))
+            if source.kind() == ErrorKind::WouldBlock =>
+        {
+            let folder = folder.display();
+            Err(format!("cannot read the log in {folder}: its node is running. Stop it first")
+                .into())
+        }
+        _ => Ok(()),
+    }
+}
+
 /// Reads a database alone, or a contradicted node. The folder of any other node may lack commits,
 /// and its cluster can be asked instead.
 fn read_folder(
@@ -96,6 +114,7 @@ fn save(
         return node_log::save(NodeLog::open(folder, params, key.as_ref()), file, since, last);
     }
     if last.is_some() {
+        expect_stopped(folder)?;
         let why = "--to needs the data directory of a cluster node. For a standalone database, \
                    save an increment with --since, and pass --to to `quorate backup restore`";
         return Err(format!("no backup was written: {why}").into());
@@ -125,6 +144,7 @@ fn inspect(file: &Path, key: &KeyFile, params: DatabaseParams) -> Done {
     if file.is_dir() && is_of_node(file) {
         return node_log::list(file, key.read()?.as_ref(), params);
     }
+    expect_stopped(file)?;
     let backup = read_one(file, key.read()?.as_ref(), &key.replaced())?;
     key.expect_used_by(&backup)?;
     Ok(format!("{}\n\n{}", told(backup.info()), backup.dictionary().to_declared_ddl().trim_end()))

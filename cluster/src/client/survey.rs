@@ -1,6 +1,7 @@
 //! Asks nodes for their positions before `recover`. The node and the command both do that, since
 //! each may reach nodes that the other does not.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, unbounded};
@@ -32,37 +33,41 @@ pub(crate) fn survey(
     let (sender, answers) = unbounded();
     // The threads notice when this is dropped.
     let (_is_waiting, ended) = unbounded();
-    for (node, addr) in nodes {
+    // After a move a node may have two addresses, and another node may answer at one of them.
+    let ids: Vec<NodeId> = nodes.iter().map(|(node, _)| *node).collect();
+    for (at, (_, addr)) in nodes.into_iter().enumerate() {
         let dial = dial.clone();
         let sender = sender.clone();
         let ended = ended.clone();
-        let ask = move || ask(node, || dial(&addr), &sender, &ended);
+        let ask = move || ask(at, || dial(&addr), &sender, &ended);
         // The lookup of a name has no time limit, so the threads are not joined. A node that cannot
         // be asked is reported as silent.
         let _ = Thread::named("quorate-ask").spawn(ask);
     }
     drop(sender);
-    let mut survey = Survey::default();
+    let mut positions = Vec::new();
+    let mut starting = BTreeSet::new();
     loop {
-        let allowed = if survey.starting.is_empty() { limit } else { patience.max(limit) };
+        let allowed = if starting.is_empty() { limit } else { patience.max(limit) };
         let left = allowed.checked_sub(begun.elapsed());
-        let Some((node, answer)) = left.and_then(|left| answers.recv_timeout(left).ok()) else {
-            return survey;
+        let Some((at, answer)) = left.and_then(|left| answers.recv_timeout(left).ok()) else {
+            break;
         };
-        survey.starting.retain(|starting| *starting != node);
+        starting.remove(&at);
         match answer {
-            Answer::Position(position) => survey.positions.push(position),
-            Answer::Starting => survey.starting.push(node),
+            Answer::Position(position) => positions.push(position),
+            Answer::Starting => drop(starting.insert(at)),
             Answer::Gone => {}
         }
     }
+    Survey { positions, starting: starting.into_iter().map(|at| ids[at]).collect() }
 }
 
-/// Asks one node until it has started, or nobody waits for the answer.
+/// Asks at one address until its node has started, or nobody waits for the answer.
 fn ask(
-    node: NodeId,
+    at: usize,
     dial: impl Fn() -> Result<AdminClient, AdminClientError>,
-    answers: &Sender<(NodeId, Answer)>,
+    answers: &Sender<(usize, Answer)>,
     ended: &Receiver<()>,
 ) {
     let mut was_starting = false;
@@ -78,7 +83,7 @@ fn ask(
             _ => Answer::Starting,
         };
         was_starting = matches!(answer, Answer::Starting);
-        let _ = answers.send((node, answer));
+        let _ = answers.send((at, answer));
         if !was_starting || ended.recv_timeout(PAUSE) != Err(RecvTimeoutError::Timeout) {
             return;
         }

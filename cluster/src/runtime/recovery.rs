@@ -27,8 +27,10 @@ impl Runtime {
     ) -> Result<(), AdminError> {
         let checked = self.asker.credentials().clone();
         let limit = Duration::from_millis(ASK_MS.min(checked.params().stop_limit_ms / 4));
+        let (_, is_forced) = request.unforced();
         // The rest of the request's time is for the recovery itself.
-        let patience = Duration::from_millis(checked.params().stop_limit_ms / 2);
+        let half = Duration::from_millis(checked.params().stop_limit_ms / 2);
+        let patience = if is_forced { limit } else { half };
         let dial = move |addr: &str| {
             let credentials = (checked.tls().cloned(), checked.secrets());
             AdminClient::dial_with(addr, limit, credentials, WANTS_NO_WAIT)

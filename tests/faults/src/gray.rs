@@ -89,20 +89,27 @@ fn wait(cluster: &mut Cluster) -> Result<()> {
     cluster.run_for(TURN)
 }
 
-/// Holds the fault of one node, and notes for the judge when the others must commit.
-fn endure(stage: &mut Stage, broken: usize, step: Step<'_>) -> Result<()> {
-    let mut hold = |time: Duration| {
-        let until = Instant::now() + time;
-        while Instant::now() < until {
-            step(&mut stage.cluster)?;
-        }
-        Result::Ok(now_ns())
-    };
-    let from_ns = hold(NOTICE)?;
-    let to_ns = hold(PROOF)?;
+/// Holds the fault for this long, and returns the time at the end.
+fn hold(stage: &mut Stage, time: Duration, step: Step<'_>) -> Result<u64> {
+    let until = Instant::now() + time;
+    while Instant::now() < until {
+        step(&mut stage.cluster)?;
+    }
+    Ok(now_ns())
+}
+
+/// Holds the fault of one node, and notes for the judge that the others must commit meanwhile.
+fn expect_commits(stage: &mut Stage, broken: usize, step: Step<'_>) -> Result<()> {
+    let from_ns = now_ns();
+    let to_ns = hold(stage, PROOF, step)?;
     let nodes = stage.all_but(&[broken]);
     stage.sound.push(Sound { nodes, from_ns, to_ns });
     Ok(())
+}
+
+fn endure(stage: &mut Stage, broken: usize, step: Step<'_>) -> Result<()> {
+    hold(stage, NOTICE, step)?;
+    expect_commits(stage, broken, step)
 }
 
 fn await_other_leader(stage: &mut Stage, slow: usize, step: Step<'_>) -> Result<()> {
@@ -113,5 +120,5 @@ fn await_other_leader(stage: &mut Stage, slow: usize, step: Step<'_>) -> Result<
         }
         step(&mut stage.cluster)?;
     }
-    Ok(())
+    expect_commits(stage, slow, step)
 }

@@ -81,8 +81,11 @@ pub fn read(directory: &Path) -> Result<Vec<Sample>> {
 ///
 /// The first violation, for people.
 pub fn judge(samples: &[Sample], sound: &[Sound]) -> std::result::Result<(), String> {
-    if samples.iter().all(|sample| sample.guest.is_none()) {
-        return Err("no probe had a guest".to_owned());
+    // Every cluster begins with two nodes or more, and without faults.
+    let was_watched =
+        |node| samples.iter().any(|it| it.node == node && it.is_ready && it.guest.is_some());
+    if !(0..2).all(was_watched) {
+        return Err("a node was never seen ready and with a guest".to_owned());
     }
     ready_nodes_commit(samples)?;
     ages_are_true(samples)?;
