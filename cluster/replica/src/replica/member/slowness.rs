@@ -19,6 +19,10 @@ pub(super) const REPORT_MS: Ticks = 500;
 /// The least time between two handovers for slowness, ms.
 const QUIET_MS: Ticks = 60_000;
 
+/// How long a slow leader tries to hand over, ms. Each round trip may cost it a pause, so the time
+/// that consensus allows for a transfer can be too short.
+const TRY_MS: Ticks = 1_500;
+
 /// A successor must be this many times as fast.
 const FASTER: u32 = 4;
 
@@ -32,6 +36,8 @@ pub(super) struct Pacing {
     /// The end of the quiet time that this node has begun, and of the latest that any node has.
     own_quiet_until: Ticks,
     quiet_until: Ticks,
+    /// The node that this one is handing over to, and when it gives that up.
+    successor: Option<(Identity, Ticks)>,
     applied: EntryIndex,
     /// Until when the cluster, and this node's own clients, count as committing.
     busy_until: Ticks,
@@ -58,6 +64,11 @@ impl Member {
             self.hand_over_for_slowness(node, successor);
         } else if node.now >= self.pacing.reported_at + REPORT_MS {
             self.report_slowness(node);
+        }
+        let is_leading = self.is_leading();
+        self.pacing.successor.take_if(|(_, until)| !is_leading || node.now >= *until);
+        if let Some((to, _)) = self.pacing.successor {
+            self.drive(node, CoreInput::TransferLeadership { to });
         }
     }
 
@@ -118,10 +129,11 @@ impl Member {
         let able = node.links.values().filter_map(|link| {
             let peer = link.identity;
             let delay_ms = link.slowness?.0.delay_ms();
-            // Commits would wait while it gets the rest of the log.
-            let has_all = self.core.progress(peer)?.matched == self.core.last().0;
+            // Commits wait while it gets the rest of the log. Under load no node ever has it all,
+            // but what is not committed yet holds them up anyway.
+            let keeps_up = self.core.progress(peer)?.matched >= self.core.commit();
             let may_lead = self.why_cannot_lead(node, peer.node).is_none();
-            (delay_ms <= most_ms && has_all && may_lead).then_some((delay_ms, peer))
+            (delay_ms <= most_ms && keeps_up && may_lead).then_some((delay_ms, peer))
         });
         able.min().map(|(_, peer)| peer)
     }
@@ -136,7 +148,7 @@ impl Member {
         );
         self.pacing.own_quiet_until = node.now + QUIET_MS;
         self.pacing.quiet_until = node.now + QUIET_MS;
+        self.pacing.successor = Some((to, node.now + TRY_MS));
         self.report_slowness(node);
-        self.drive(node, CoreInput::TransferLeadership { to });
     }
 }
