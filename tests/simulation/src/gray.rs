@@ -80,6 +80,8 @@ pub(crate) struct GrayLinks {
     pub(crate) is_on_trial: bool,
     /// All disks hang but that of this slot.
     pub(crate) only_sound_disk: Option<usize>,
+    /// When a leader last announced a handover for slowness, after which none may follow soon.
+    pub(crate) handed_over_at: Option<u64>,
 }
 
 impl GrayLinks {

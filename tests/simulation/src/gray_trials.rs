@@ -7,7 +7,7 @@
 
 use quorate_consensus::{Core, NodeId, Role};
 use quorate_kit::Random;
-use quorate_replica::replica::Phase;
+use quorate_replica::replica::{Output, PeerMessage, Phase};
 
 use crate::gray::{Gray, LATE_MS, STALL_MS};
 use crate::health::ANSWER_MS;
@@ -26,6 +26,15 @@ const TRIAL_MS: u64 = ANSWER_MS + 4_000;
 
 /// At the end of a trial each sound node has committed within this time, ms.
 const RECENT_MS: u64 = 4_000;
+
+/// The least time between two handovers for slowness, ms.
+const QUIET_MS: u64 = 60_000;
+
+/// Whether a leader tells its peers that the quiet time begins now.
+pub(crate) fn announces_handover(output: &Output) -> bool {
+    let Output::Send { message: PeerMessage::Slowness(report), .. } = output else { return false };
+    u64::from(report.quiet_ms) == QUIET_MS
+}
 
 impl World {
     /// Runs a trial, if the seed says so.
@@ -68,6 +77,8 @@ impl World {
         let is_leader = rng.below(2) == 0;
         let Some(slot) = self.half_breakable(is_leader) else { return Ok(()) };
         let gray = *rng.pick(&Gray::all());
+        // The storm may have caused a handover already, and some clocks are slow.
+        let is_quiet = self.gray.handed_over_at.is_some_and(|at| self.now < at + 2 * QUIET_MS);
         self.half_break(slot, gray);
         let late_ms = if gray == Gray::Late { 4 * LATE_MS } else { 0 };
         let limit_ms = STALL_MS + ELECTION_MS + late_ms + 20 * self.mix.delay_ms;
@@ -80,7 +91,7 @@ impl World {
             self.expect_named_as_stalled(slot)?;
         }
         let is_slow = gray == Gray::Starved || gray == Gray::SlowDisk && self.waits_for_disk(slot);
-        if is_leader && is_slow {
+        if is_leader && is_slow && !is_quiet {
             self.expect_one_handover(slot, gray).map_err(named)?;
         }
         Ok(())
@@ -142,7 +153,7 @@ impl World {
         let term = |world: &World| world.core_at(world.leading_slot()?).map(Core::term);
         let before = term(self);
         self.go_on(length_ms)?;
-        // A slow follower gets the whole log, and so could take over, only when the load ends.
+        // A slow follower may keep up, and so could take over, only when the load ends.
         self.rolling.is_on = false;
         self.run_until(self.now + STALL_MS, |_| false)?;
         if before.is_none() || term(self) == before {

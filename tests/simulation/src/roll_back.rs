@@ -150,7 +150,8 @@ impl World {
             && self.mix.disk_trouble == 0
             && others.filter(|other| self.operators.lists(*other)).all(|other| {
                 let met = self.nodes[other].as_ref().and_then(|other| other.up.get(&slot));
-                met.is_some_and(|end| end.peer == process.identity)
+                // A half-open link may still lead to an earlier process with the same identity.
+                met.zip(process.up.get(&other)).is_some_and(|(end, own)| end.link == own.link)
             })
     }
 }

@@ -10,6 +10,7 @@ use crate::bugs::Planted;
 use crate::clock::Clock;
 use crate::disks::Keeping;
 use crate::expiry::{self, Sweeper};
+use crate::gray_trials::announces_handover;
 use crate::indexes::{self, Claimant};
 use crate::node::{DDL, Process};
 use crate::options::Options;
@@ -162,6 +163,9 @@ impl World {
         });
         outputs.splice(..0, early);
         outputs.iter().for_each(|output| process.watch.note_output(now, output));
+        if outputs.iter().any(announces_handover) {
+            self.gray.handed_over_at = Some(now);
+        }
         let has_ended = outputs.iter().any(|output| matches!(output, Output::Finished(_)));
         if has_ended || process.keeping.is_some() {
             self.hear(slot, &outputs, has_ended)?;
