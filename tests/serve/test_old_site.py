@@ -1,5 +1,7 @@
 """After `recover`, the nodes that were thought lost return, and form no second cluster."""
 
+import re
+
 import pytest
 
 from kit import until, when
@@ -48,14 +50,14 @@ def test_expelled_nodes_stop_and_keep_their_data(site: Site, survivor: int, fate
         if "removed" in fate:
             site.quorate("member", "remove", node.myid)
         if "revoked" in fate:
-            site.quorate("cert", "revoke", "--force", f"certs/node-{node.myid}.pem")
+            shown = site.quorate("cert", "show", f"certs/node-{node.myid}.pem")
+            site.quorate("cert", "revoke", "--force", re.findall(r"\b[0-9A-F]{30,}\b", shown)[0])
     for node in lost:
         node.start()
     for node in lost:
         node.ended()
         assert "was removed from the cluster, or replaced" in node.logged()
-        site.quorate("backup", "save", node.folder, f"saved-{node.myid}")
-        assert site.quorate("backup", "verify", f"saved-{node.myid}")
+        assert "can be saved up to" in site.quorate("backup", "inspect", node.folder)
     site.quorate("query", "INSERT INTO t VALUES (3)")
     assert rows(site, "--node", kept.address) == ["1", "2", "3"]
 

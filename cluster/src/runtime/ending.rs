@@ -57,7 +57,14 @@ impl Runtime {
         self.show_lease(0);
         self.job_thread.end();
         if let Some(log_writer) = &mut self.log_writer {
-            log_writer.end(Self::ending(&result));
+            let ending = Self::ending(&result);
+            // Otherwise `backup inspect` would not show the commits of the last second.
+            if let Some(persist) =
+                self.replica.commit_to_store().filter(|_| ending == Ending::Closed)
+            {
+                log_writer.persist(persist);
+            }
+            log_writer.end(ending);
         }
         let status = (!std::thread::panicking()).then(|| self.status());
         self.log_writer = None; // only now, since the last status describes the disk too

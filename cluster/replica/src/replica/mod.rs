@@ -438,6 +438,11 @@ impl Replica {
         is_under_way.then_some(Headway { pieces, images, applied, dictionaries, preparing_at })
     }
 
+    /// The write that tells an idle disk how far its log is committed, for a node that closes.
+    pub fn commit_to_store(&self) -> Option<Persist> {
+        self.stage.member()?.commit_to_store(&self.node)
+    }
+
     /// How many windows this node failed to log although it remained leader. Other transactions may
     /// have lost to their contents. For checkers.
     pub fn abandoned_windows(&self) -> u64 {
@@ -753,9 +758,6 @@ impl Replica {
             member.end_everywhere(&mut self.node);
             member.end_losers(&mut self.node);
             member.end_operator_requests(&mut self.node, &AdminError::Stopped);
-            if result.is_ok() {
-                member.persist_commit(&mut self.node);
-            }
         }
         self.stage = Stage::Ended;
         self.attend_recovery();

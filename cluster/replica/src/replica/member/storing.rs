@@ -108,9 +108,14 @@ impl Member {
     /// Tells an idle disk how far its log is committed. Otherwise it learns that only with the next
     /// entry, and after a restart the newest commit could be replaced without notice.
     pub(in super::super) fn persist_commit(&self, node: &mut Node) {
-        if node.settings.is_durable && node.persisted == node.persisting {
-            node.output(Output::Persist(Persist::plain(node.persisting, self.core.commit())));
+        if let Some(persist) = self.commit_to_store(node) {
+            node.output(Output::Persist(persist));
         }
+    }
+
+    pub(in super::super) fn commit_to_store(&self, node: &Node) -> Option<Persist> {
+        let is_idle = node.settings.is_durable && node.persisted == node.persisting;
+        is_idle.then(|| Persist::plain(node.persisting, self.core.commit()))
     }
 
     /// More of the requested writes are stored.
