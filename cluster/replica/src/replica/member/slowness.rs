@@ -19,8 +19,8 @@ pub(super) const REPORT_MS: Ticks = 500;
 /// The least time between two handovers for slowness, ms.
 const QUIET_MS: Ticks = 60_000;
 
-/// How long a slow leader tries to hand over, ms. Each round trip may cost it a pause, so the time
-/// that consensus allows for a transfer can be too short.
+/// How long a slow leader tries to hand over while its successor gets no further entries, ms. Each
+/// round trip may cost it a pause, so the usual time for a transfer can be too short.
 const TRY_MS: Ticks = 1_500;
 
 /// A successor must be this many times as fast.
@@ -36,12 +36,19 @@ pub(super) struct Pacing {
     /// The end of the quiet time that this node has begun, and of the latest that any node has.
     own_quiet_until: Ticks,
     quiet_until: Ticks,
-    /// The node that this one is handing over to, and when it gives that up.
-    successor: Option<(Identity, Ticks)>,
+    successor: Option<Successor>,
     applied: EntryIndex,
     /// Until when the cluster, and this node's own clients, count as committing.
     busy_until: Ticks,
     asks_until: Ticks,
+}
+
+/// The node that this one is handing over to.
+#[derive(Clone, Copy, Debug)]
+struct Successor {
+    to: Identity,
+    matched: EntryIndex,
+    give_up_at: Ticks,
 }
 
 impl SlownessReport {
@@ -65,10 +72,21 @@ impl Member {
         } else if node.now >= self.pacing.reported_at + REPORT_MS {
             self.report_slowness(node);
         }
-        let is_leading = self.is_leading();
-        self.pacing.successor.take_if(|(_, until)| !is_leading || node.now >= *until);
-        if let Some((to, _)) = self.pacing.successor {
-            self.drive(node, CoreInput::TransferLeadership { to });
+        self.pursue_handover(node);
+    }
+
+    /// The log does not grow meanwhile, so the successor's progress has an end.
+    fn pursue_handover(&mut self, node: &mut Node) {
+        let Some(mut successor) = self.pacing.successor.take() else { return };
+        // Only a leader knows the progress of others.
+        let Some(progress) = self.core.progress(successor.to) else { return };
+        if progress.matched > successor.matched {
+            successor.matched = progress.matched;
+            successor.give_up_at = node.now + TRY_MS;
+        }
+        if node.now < successor.give_up_at {
+            self.pacing.successor = Some(successor);
+            self.drive(node, CoreInput::TransferLeadership { to: successor.to });
         }
     }
 
@@ -148,7 +166,8 @@ impl Member {
         );
         self.pacing.own_quiet_until = node.now + QUIET_MS;
         self.pacing.quiet_until = node.now + QUIET_MS;
-        self.pacing.successor = Some((to, node.now + TRY_MS));
+        self.pacing.successor =
+            Some(Successor { to, matched: EntryIndex(0), give_up_at: node.now + TRY_MS });
         self.report_slowness(node);
     }
 }
