@@ -53,6 +53,10 @@ const FOLLOWER_MS: Ticks = 300;
 /// be in the arbiter's network, so it must claim in the end.
 const SICK_MS: Ticks = 5_000;
 
+/// A node that has got its vote back claims for no stall within this time, ms. Its old requests
+/// have waited since before its return, and the leader has yet to answer their new copies.
+const RETURNED_MS: Ticks = 1_500;
+
 /// How often a pair with a leader is looked at, and how often its nodes repeat their reports, ms.
 const LOOK_MS: Ticks = 200;
 const REPORT_MS: Ticks = 1_000;
@@ -63,6 +67,8 @@ pub(crate) struct Pairing {
     started_at: Ticks,
     looked_at: Ticks,
     was_paired: bool,
+    /// When this node was last seen without a vote.
+    voteless_at: Option<Ticks>,
     /// The peer whose link broke last, and when.
     broke: Option<(Identity, Ticks)>,
     /// This node has written a tentative claim since it began to miss its peer. An older mark does
@@ -125,6 +131,9 @@ impl Pairing {
     pub(super) fn look(&mut self, view: &View<'_>) {
         self.was_paired = true;
         self.looked_at = view.node.now;
+        if view.core.config().rank_of(view.core.identity()) == 0 {
+            self.voteless_at = Some(view.node.now);
+        }
     }
 
     /// Whether this node wants to continue without its peer.
@@ -182,7 +191,9 @@ impl Pairing {
         let Some(peer) = peer(view) else { return false };
         // Nothing would be committed until the peer has the whole state.
         let needs_image = core.progress(peer).is_some_and(|it| it.needs_image);
-        if needs_image || is_stuck_peer(view, peer) || claims_for_stall(view, peer) {
+        let has_just_returned = self.voteless_at.is_some_and(|at| node.now < at + RETURNED_MS);
+        let is_stalled = !has_just_returned && claims_for_stall(view, peer);
+        if needs_image || is_stuck_peer(view, peer) || is_stalled {
             return true;
         }
         // A win is used even if the peer is back. Otherwise the pair would need a new generation,
