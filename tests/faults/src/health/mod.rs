@@ -1,4 +1,4 @@
-//! The judge of health. It reads what each node's [probe] has recorded during all faults.
+//! The judge of health. It reads what each node's probe has recorded during all faults.
 //!
 //! * A node that has called itself ready for some seconds commits.
 //! * A guest has all that was committed before the age that it gives for its data.
