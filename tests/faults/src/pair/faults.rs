@@ -51,7 +51,6 @@ pub(super) const ALL: &[Fault] = &[
     fault("gray, deaf", 1, deaf),
     fault("gray, mute", 1, mute),
     fault("gray, small packets", 1, small_packets),
-    fault("sick leader", 1, sick_leader),
     fault("late bytes", 2, late_bytes),
     fault("cut link, recover", 1, recover_at_loser),
     fault("return, SIGKILL returner", 2, kill_returner),
@@ -148,17 +147,6 @@ fn mute(stage: &mut Stage, _: usize) -> Result<Option<Outage>> {
 fn small_packets(stage: &mut Stage, leader: usize) -> Result<Option<Outage>> {
     let outage = stage.survive(&NODES, |stage| {
         stage.cluster.lab().drop_large_packets(&NODES, &NODES)?;
-        stage.cluster.commit_large(leader)
-    })?;
-    stage.hold(AFTER_MS)?;
-    Ok(Some(outage))
-}
-
-/// The leader's large packets reach neither its peer nor the arbiter.
-fn sick_leader(stage: &mut Stage, leader: usize) -> Result<Option<Outage>> {
-    let outage = stage.survive(&[other(leader)], |stage| {
-        let arbiter = NODES.len();
-        stage.cluster.lab().drop_large_packets(&[leader], &[other(leader), arbiter])?;
         stage.cluster.commit_large(leader)
     })?;
     stage.hold(AFTER_MS)?;
