@@ -2,6 +2,7 @@
 //! each may reach nodes that the other does not.
 
 use std::collections::BTreeSet;
+use std::io;
 use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, unbounded};
@@ -78,7 +79,7 @@ fn ask(
                 Answer::Starting
             }
             _ if !was_starting => return,
-            Err(AdminClientError::Connect { .. }) => Answer::Gone,
+            Err(AdminClientError::Connect { source, .. }) if is_closed(&source) => Answer::Gone,
             // A node may be too busy to answer just as it starts.
             _ => Answer::Starting,
         };
@@ -90,9 +91,13 @@ fn ask(
     }
 }
 
+/// Whether nothing listens at the address. A closing node removes its Unix socket.
+fn is_closed(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::ConnectionRefused | io::ErrorKind::NotFound)
+}
+
 #[cfg(test)]
 mod tests {
-    use std::io;
     use std::sync::Arc;
     use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -126,7 +131,11 @@ mod tests {
     #[test]
     fn a_node_that_falls_silent_while_it_starts_still_counts_as_starting() {
         let mute = |addr| AdminClientError::Stranger { addr, what: "nothing".to_owned() };
-        let (found, _) = starting_then(mute, 8 * PAUSE);
-        assert_eq!(found.starting, [NodeId(1)]);
+        let late =
+            |addr| AdminClientError::Connect { addr, source: io::ErrorKind::TimedOut.into() };
+        for silence in [mute, late] {
+            let (found, _) = starting_then(silence, 8 * PAUSE);
+            assert_eq!(found.starting, [NodeId(1)]);
+        }
     }
 }
