@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use quorate_consensus::NodeId;
-use quorate_durable::{Backup, Durability, DurableError, FileWatch, LogWriter, RestoreError};
+use quorate_durable::{Backup, Durability, DurableError, LogWriter, RestoreError};
 use quorate_engine::message::{Advice, Worded, Wording, in_rust};
 use quorate_engine::{Applier, DatabaseParams, Index};
 use quorate_schema::Dictionary;
@@ -17,7 +17,7 @@ use super::node::Node;
 use super::rename_note::RenameNote;
 use super::restore_note::RestoreNote;
 use super::route::Route;
-use crate::address::Address;
+use crate::address::{Address, NetworkType};
 use crate::calls::{Alone, Services};
 use crate::cancel::Canceller;
 use crate::clients::place::ShareError;
@@ -34,7 +34,7 @@ use crate::runtime::{self, Birth, Kept, Runtime};
 use crate::status::{WaitingFor, list};
 use crate::storage::{Past, Storage};
 use crate::sweeper::{Order, Sweeper, Sweeping};
-use crate::transport::Doorman;
+use crate::transport::{Doorman, Waker};
 
 /// How a database is opened. `Options::default()` is a standalone database.
 #[derive(Clone, Debug, Default)]
@@ -439,7 +439,8 @@ impl Opening<'_> {
         let ClusterParams { node_id, nodes, progress, .. } = checked.params();
         let _under_way = progress.as_ref().map(|it| it.begin(name, NodeId(*node_id)));
         let watch = DiskWatch::default();
-        let opened = durability.map(|it| open_disk(it, &watch, checked, birth));
+        let early_port = durability.and_then(|_| open_port_early(checked, birth));
+        let opened = durability.map(|it| disk::open(it, &watch));
         let (storage, files) = opened.transpose()?.unzip();
         let inspector =
             durability.zip(files).map(|(it, files)| Arc::new(Inspector::new(it, files)));
@@ -454,9 +455,8 @@ impl Opening<'_> {
             // runs that the folder does not know of because it was restored from a copy.
             (birth.incarnation, birth.run) = (incarnation, birth.nonce as u32);
         }
-        let bound = runtime::bind(checked, params.max_connections, birth);
-        let (transport, shared) = bound.map_err(|source| cannot_bind(checked, source))?;
-        let doorman = Doorman::start(|_| Some(transport)).map_err(no_thread)?;
+        let (doorman, waker) = early_port.map_or_else(|| open_port(checked, birth), Ok)?;
+        let shared = runtime::commit_path(checked, params.max_connections, birth, waker);
         let key = durability.and_then(|it| it.key.clone());
         shared.is_encrypted.store(key.is_some(), Ordering::Relaxed);
         let (path, copy) = (Arc::clone(&shared), Arc::new(dictionary.clone()));
@@ -507,15 +507,17 @@ impl Opening<'_> {
     }
 }
 
-/// The node's port answers meanwhile, if that takes long.
-fn open_disk(
-    durability: &Durability,
-    watch: &DiskWatch,
-    checked: &Checked,
-    birth: Birth,
-) -> Result<(Storage, FileWatch), DurableError> {
-    let _doorman = runtime::answer_early(checked, birth);
-    disk::open(durability, watch)
+/// Opens the port before the data directory, so that `recover` never takes a starting node for
+/// dead. A failure is left to the second try: if the directory is in use too, that says more.
+fn open_port_early(checked: &Checked, birth: Birth) -> Option<(Doorman, Arc<Waker>)> {
+    let can_answer = checked.params().nw_type != NetworkType::Mpi;
+    can_answer.then(|| open_port(checked, birth).ok()).flatten()
+}
+
+fn open_port(checked: &Checked, birth: Birth) -> Result<(Doorman, Arc<Waker>), OpenError> {
+    let bound = runtime::bind(checked, birth);
+    let (transport, waker) = bound.map_err(|source| cannot_bind(checked, source))?;
+    Ok((Doorman::start(transport).map_err(no_thread)?, waker))
 }
 
 fn no_thread(source: io::Error) -> OpenError {

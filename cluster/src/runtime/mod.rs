@@ -94,7 +94,7 @@ use wakeups::linger::Linger;
 use wakeups::loop_loan::Lone;
 
 pub(crate) use schema_change::unavailable;
-pub(crate) use settings::{answer_early, bind};
+pub(crate) use settings::{bind, commit_path};
 pub(crate) use shared::Shared;
 pub(crate) use start::{Birth, Kept};
 

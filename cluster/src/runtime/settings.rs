@@ -10,13 +10,12 @@ use tracing::warn;
 
 use super::Birth;
 use super::shared::{Limits, Shared};
-use crate::address::NetworkType;
 use crate::epoch::Epoch;
 use crate::params::{Checked, ClusterNodeParams, ClusterParams};
 use crate::replica::{ReplicaSettings, origin_of};
 use crate::storage::Past;
 use crate::transport::{
-    Doorman, SocketOptions, Told, Transport, TransportSettings, possible_keep_alive,
+    SocketOptions, Told, Transport, TransportSettings, Waker, possible_keep_alive,
 };
 use crate::wire::Card;
 
@@ -26,20 +25,24 @@ const ENTRY_BYTES_MAX: usize = 96 << 20;
 /// Appends per follower that may be under way.
 const APPENDS_IN_FLIGHT: usize = 64;
 
-/// Binds the address and creates the commit path. The engine's database needs the commit path, and
-/// the [`Runtime`](super::Runtime) needs that database.
-pub(crate) fn bind(
+/// Binds the node's address.
+pub(crate) fn bind(checked: &Checked, birth: Birth) -> std::io::Result<(Transport, Arc<Waker>)> {
+    Transport::bind(transport_settings(checked, birth))
+}
+
+/// Creates the commit path. The engine's database needs it, and the [`Runtime`](super::Runtime)
+/// needs that database.
+pub(crate) fn commit_path(
     checked: &Checked,
     max_connections: u32,
     birth: Birth,
-) -> std::io::Result<(Transport, Arc<Shared>)> {
+    waker: Arc<Waker>,
+) -> Arc<Shared> {
     let params = checked.params();
-    let settings = transport_settings(checked, birth);
-    let origin = origin_of(settings.card.identity, birth.run);
+    let origin = origin_of(identity(params, birth), birth.run);
     if let Some(danger) = checked.danger() {
         warn!(node = params.node_id, "opened with `insecure`: {danger}");
     }
-    let (transport, waker) = Transport::bind(settings)?;
     let share = u64::from(max_connections) * u64::from(params.conn_pool_factor);
     let limits = Limits {
         in_flight: u32::try_from(share.div_ceil(100)).unwrap_or(u32::MAX).max(1),
@@ -47,24 +50,17 @@ pub(crate) fn bind(
     };
     let shared = Shared::new(origin, waker, limits, checked.nodes());
     shared.is_served.store(!params.has_program, Ordering::Relaxed);
-    Ok((transport, shared))
+    shared
 }
 
-/// Answers at the node's port if its data directory takes long to open. The node itself binds only
-/// afterwards, when it knows its identity and that no other process has the directory.
-pub(crate) fn answer_early(checked: &Checked, birth: Birth) -> Option<Doorman> {
-    let settings = transport_settings(checked, birth);
-    let is_tcp_or_unix = checked.params().nw_type != NetworkType::Mpi;
-    let bind = move |is_slow: bool| Some(is_slow.then(|| Transport::bind(settings))?.ok()?.0);
-    is_tcp_or_unix.then(|| Doorman::start(bind).ok()).flatten()
+fn identity(params: &ClusterParams, birth: Birth) -> Identity {
+    Identity { node: NodeId(params.node_id), incarnation: Incarnation(birth.incarnation) }
 }
 
 fn transport_settings(checked: &Checked, birth: Birth) -> TransportSettings {
     let params = checked.params();
-    let identity =
-        Identity { node: NodeId(params.node_id), incarnation: Incarnation(birth.incarnation) };
     let card = Card {
-        identity,
+        identity: identity(params, birth),
         nonce: birth.nonce,
         cluster_id: 0,
         epoch: Epoch::default(),

@@ -132,7 +132,7 @@ impl Runtime {
     /// Puts the parts together. No time passes for the node until the loop runs.
     pub(crate) fn new(
         checked: &Checked,
-        mut doorman: Doorman,
+        doorman: Doorman,
         shared: Arc<Shared>,
         applier: Applier,
         dictionary: Arc<Dictionary>,
@@ -150,7 +150,7 @@ impl Runtime {
         let mut replica = begin(settings, applier.clone(), dictionary, birth, (past, stored));
         replica.take_jobs(STEP_US);
         replica.set_arbiter(params.arbiter.is_some());
-        let mut transport = doorman.finish().expect("it was given the node's transport");
+        let mut transport = doorman.finish(identity);
         transport.say_segment(applier.segment_size_bytes());
         Ok(Self {
             delivery: start_delivery(checked, &shared)?,

@@ -9,6 +9,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use mio::Token;
+use quorate_consensus::Identity;
 use quorate_forks::Thread;
 
 use super::Transport;
@@ -18,7 +19,7 @@ use super::state::State;
 use crate::error::RejectReason;
 use crate::wire::{LEVEL_0_4, WANTS_NO_WAIT};
 
-/// A start that is quicker than this answers nobody early.
+/// A start that is quicker than this answers nobody early. Its callers wait in the port's backlog.
 const PATIENCE: Duration = Duration::from_millis(200);
 
 /// How soon the thread notices that the start is over.
@@ -29,41 +30,44 @@ const PARKED_MAX: usize = 64;
 
 /// A thread that has the port meanwhile. Dropping it closes the port.
 pub(crate) struct Doorman {
-    thread: Option<(Sender<()>, JoinHandle<Option<Transport>>)>,
+    thread: Option<(Sender<()>, JoinHandle<Transport>)>,
 }
 
 impl Doorman {
-    /// `port` is called when the start has taken a while, or else by [`Doorman::finish`].
-    pub(crate) fn start(
-        port: impl FnOnce(bool) -> Option<Transport> + Send + 'static,
-    ) -> std::io::Result<Self> {
+    pub(crate) fn start(mut transport: Transport) -> std::io::Result<Self> {
         let (is_starting, finished) = mpsc::channel();
         let log = tracing::dispatcher::get_default(Clone::clone);
         let work = move || {
             let is_slow = finished.recv_timeout(PATIENCE) == Err(RecvTimeoutError::Timeout);
-            let mut transport = port(is_slow)?;
             // Streams over MPI belong to the listener's thread.
             if is_slow && !transport.has_mpi() {
                 transport.answer_while(|| finished.try_recv() == Err(TryRecvError::Empty));
             }
-            Some(transport)
+            transport
         };
         let work = move || tracing::dispatcher::with_default(&log, work);
         let thread = Thread::named("quorate-start").spawn(work)?;
         Ok(Self { thread: Some((is_starting, thread)) })
     }
 
-    /// Takes the transport back. Call [`Transport::admit_parked`] once it knows its cluster.
-    pub(crate) fn finish(&mut self) -> Option<Transport> {
+    /// Takes the transport back, for the incarnation that the data directory has named meanwhile.
+    /// Call [`Transport::admit_parked`] once it knows its cluster.
+    pub(crate) fn finish(mut self, identity: Identity) -> Transport {
+        let mut transport = self.join().expect("only this and the drop take the thread");
+        transport.settings.card.identity = identity;
+        transport
+    }
+
+    fn join(&mut self) -> Option<Transport> {
         let (is_starting, thread) = self.thread.take()?;
         drop(is_starting);
-        thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+        Some(thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
     }
 }
 
 impl Drop for Doorman {
     fn drop(&mut self) {
-        self.finish();
+        self.join();
     }
 }
 

@@ -104,7 +104,7 @@ impl Net {
     /// A node opened by its parameters, as a database does it.
     fn open_by(&mut self, params: &ClusterParams) -> usize {
         let checked = params.validate().unwrap();
-        let (transport, _) = bind(&checked, 10, Birth::draw().unwrap()).unwrap();
+        let (transport, _) = bind(&checked, Birth::draw().unwrap()).unwrap();
         let identity = transport.settings.card.identity;
         self.ends.push(End { transport, identity, events: Vec::new() });
         self.ends.len() - 1
