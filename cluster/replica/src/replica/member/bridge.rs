@@ -47,8 +47,9 @@ const QUIET_MS: Ticks = 60_000;
 /// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Bridge {
-    /// Since when this node has reached a quorum and no leader.
-    leaderless_since: Option<Ticks>,
+    /// For how long this node has reached a quorum and no leader, as of its last look.
+    leaderless_ms: Option<Ticks>,
+    looked_at: Ticks,
     /// The peer that it asked last, and when.
     asked: Option<(Identity, Ticks)>,
     /// The term in which it knows a leader, and since when.
@@ -73,8 +74,8 @@ struct Requests {
 
 impl Member {
     /// Whether this node has reached a quorum and no leader for longer than elections take.
-    pub(super) fn is_stranded(&self, node: &Node) -> bool {
-        self.bridge.leaderless_since.is_some_and(|since| node.now >= since + STRANDED_MS)
+    pub(super) fn is_stranded(&self) -> bool {
+        self.bridge.leaderless_ms.is_some_and(|ms| ms >= STRANDED_MS)
     }
 
     /// Runs after each iteration: a stranded member asks the next of its peers to take the lead.
@@ -84,13 +85,16 @@ impl Member {
         let led_since = bridge.led_since.filter(|(led, _)| *led == term);
         bridge.led_since = has_leader.then(|| led_since.unwrap_or((term, now)));
         let is_leaderless = !has_leader && self.core.connected_quorum();
-        bridge.leaderless_since = is_leaderless.then(|| bridge.leaderless_since.unwrap_or(now));
+        // A longer gap is a pause of this process, in which it could not have heard of a leader.
+        let passed_ms = (now - std::mem::replace(&mut bridge.looked_at, now)).min(ASK_EVERY_MS);
+        let leaderless_ms = bridge.leaderless_ms.map_or(0, |ms| ms + passed_ms);
+        bridge.leaderless_ms = is_leaderless.then_some(leaderless_ms);
         let asked = bridge.asked;
         let is_due = asked.is_none_or(|(_, at)| now >= at + ASK_EVERY_MS);
         if !is_due || node.ending != Ending::No {
             return;
         }
-        let mut voters = if self.is_stranded(node) {
+        let mut voters = if self.is_stranded() {
             self.linked_members(node)
         } else if let Some(leader) = self.leader_that_stalls(node) {
             self.other_leaders(node, leader)

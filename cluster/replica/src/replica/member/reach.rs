@@ -97,7 +97,7 @@ impl Member {
         }
         let missing = missing(node, &config.current);
         match self.core.leader() {
-            None if self.is_stranded(node) && !missing.is_empty() => {
+            None if self.is_stranded() && !missing.is_empty() => {
                 QuorumReason::NoLeaderInReach { missing }
             }
             None => QuorumReason::NoLeader { term: self.core.term().0 },
