@@ -85,6 +85,7 @@ impl World {
     pub(crate) fn judge_health(&mut self, slot: usize) -> Result<(), String> {
         let now = self.now;
         let is_counted = self.is_current_at(slot) && !self.is_paused(slot);
+        let is_overloaded = self.is_overloaded();
         let Some(process) = self.nodes[slot].as_mut().filter(|_| is_counted) else { return Ok(()) };
         let watch = &mut process.watch;
         if now < watch.looked_at + LOOK_MS {
@@ -109,12 +110,19 @@ impl World {
         if std::mem::replace(&mut watch.reached, reached) != reached {
             watch.still_since = now;
             // Its commits wait until it has caught up, and slow progress is progress.
-            watch.waits_since.take_if(|_| replica.lag_ms() >= BEHIND_MS);
+            watch.waits_since.take_if(|_| is_overloaded || replica.lag_ms() >= BEHIND_MS);
         }
         self.acknowledgements.note(now, self.waits.newest());
         self.judge_commits(slot)?;
         self.judge_progress(slot)?;
         self.judge_age(slot)
+    }
+
+    /// Whether each transaction needs a slow fsync of its own. The leader's queue then grows longer
+    /// than the clients wait, so that only the log shows the progress.
+    fn is_overloaded(&self) -> bool {
+        let is_slow = |slot: usize| self.nodes[slot].is_none() || self.gray.slow_disk_ms(slot) > 0;
+        self.mix.window_transactions == 1 && (0..self.nodes.len()).all(is_slow)
     }
 
     fn judge_progress(&self, slot: usize) -> Result<(), String> {

@@ -178,7 +178,10 @@ impl World {
             Blow::HungDisk => FAILOVER_MS + OVERDUE_MS,
             Blow::HungAgain => FAILOVER_MS + OVERDUE_AGAIN_MS,
             Blow::Blackout => FAILOVER_MS + START_MS,
-            Blow::Restart => FAILOVER_MS + self.backlog_ms(voters, 0),
+            // A winner whose packets are late hears the arbiter late too.
+            Blow::Restart => {
+                FAILOVER_MS + self.gray.lateness_ms(voters[0]) + self.backlog_ms(voters, 0)
+            }
             Blow::Gray(Gray::Mute) => FAILOVER_MS,
             Blow::Gray(Gray::Late) => FAILOVER_MS + 4 * LATE_MS + self.backlog_ms(voters, LATE_MS),
             Blow::Gray(_) => FAILOVER_MS + STALL_MS + FOLLOWER_MS,
