@@ -95,7 +95,7 @@ struct PairArguments {
     /// Only the faults whose names contain one of these.
     faults: Vec<String>,
     /// How many faults, each followed by the pair's return.
-    #[arg(long, default_value_t = 17, value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(long, default_value_t = 18, value_parser = clap::value_parser!(u32).range(1..))]
     cycles: u32,
     /// How many pairs run side by side.
     #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u32).range(1..=64))]

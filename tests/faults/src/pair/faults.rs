@@ -26,6 +26,9 @@ const RETURN_MS: (u64, u64) = (0, 250);
 /// The delay of a slow machine's packets, each way. That is more than the election timeout.
 const LATE: Duration = Duration::from_millis(400);
 
+/// Long enough for a link that a large packet blocks to time out, ms.
+const BLOCKED_LINK_MS: (u64, u64) = (1_000, 4_000);
+
 /// Gets the leader, and returns the outage if a node must go on.
 type Inflict = fn(&mut Stage, usize) -> Result<Option<Outage>>;
 
@@ -51,6 +54,7 @@ pub(super) const ALL: &[Fault] = &[
     fault("gray, deaf", 1, deaf),
     fault("gray, mute", 1, mute),
     fault("gray, small packets", 1, small_packets),
+    fault("sick leader", 2, sick_leader),
     fault("late bytes", 2, late_bytes),
     fault("cut link, recover", 1, recover_at_loser),
     fault("return, SIGKILL returner", 2, kill_returner),
@@ -151,6 +155,28 @@ fn small_packets(stage: &mut Stage, leader: usize) -> Result<Option<Outage>> {
     })?;
     stage.hold(AFTER_MS)?;
     Ok(Some(outage))
+}
+
+/// The leader's large packets reach neither its peer nor the arbiter. It can still store entries,
+/// so it may get its vote back at once. But it must not win, also when its blocked link breaks.
+fn sick_leader(stage: &mut Stage, sick: usize) -> Result<Option<Outage>> {
+    let (survivor, arbiter, from_ns) = (other(sick), NODES.len(), now_ns());
+    let before = NODES.map(|node| stage.cluster.pair_view(node).takeovers);
+    stage.cluster.lab().drop_large_packets(&[sick], &[survivor, arbiter])?;
+    stage.cluster.commit_large(sick)?;
+    let in_place_ns = now_ns();
+    stage.until("the sound node does not take over", |views| {
+        (views[survivor].takeovers > before[survivor]).then_some(())
+    })?;
+    stage.hold(BLOCKED_LINK_MS)?;
+    let since_ns = now_ns();
+    let sick_wins = stage.until("the sound node does not commit", |views| {
+        (views[survivor].committed_ns > since_ns).then_some(views[sick].takeovers - before[sick])
+    })?;
+    if sick_wins > 0 {
+        return Err(Trouble::new("the sick node has taken over"));
+    }
+    Ok(Some(Outage { survivor, from_ns, in_place_ns }))
 }
 
 /// The pair may go on whole or with one node, as long as it commits.
