@@ -95,6 +95,11 @@ impl Slowness {
         self.pauses.figure_ms()
     }
 
+    /// By how much this node delays a commit that it leads.
+    pub(super) fn delay_ms(&self) -> u32 {
+        self.sync_ms().saturating_add(self.pause_ms())
+    }
+
     /// The slowest period's fsync and pause, once a whole period is over. Peers get these, so that
     /// a node which has just become slow never looks faster than one that has noticed it earlier.
     pub(super) fn worst_ms(&self) -> Option<(u32, u32)> {

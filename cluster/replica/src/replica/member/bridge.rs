@@ -14,7 +14,8 @@
 //! Each change of leader stops commits for a moment, and in some networks no node reaches all
 //! others. So these rules keep the lead from going round:
 //!
-//! * A bridge that reaches all members acts at once. No member is stranded when it leads.
+//! * A bridge that reaches all members, and is not slow, acts at once. No member is stranded when
+//!   it leads.
 //! * Any other bridge lets such a node go first, and tries only once with the same set of links.
 //! * The pause between two tries of a node doubles, until no member has asked it for a minute.
 
@@ -26,6 +27,7 @@ use quorate_planted::plant;
 use super::super::message::PeerMessage;
 use super::super::node::{Ending, Node};
 use super::Member;
+use crate::slow::SLOW_MS;
 
 /// A member is stranded after this long, ms. Elections and new connections usually take less.
 const STRANDED_MS: Ticks = 1_500;
@@ -142,7 +144,8 @@ impl Member {
         requests.last_at = now;
         // By then the stranded member has asked every peer twice.
         let has_waited = now >= requests.first_at + 2 * ASK_EVERY_MS * members as Ticks;
-        let may_help = reached.len() + 1 == members || has_waited && reached != requests.tried_with;
+        let is_ideal = reached.len() + 1 == members && node.slowness.delay_ms() < SLOW_MS;
+        let may_help = is_ideal || has_waited && reached != requests.tried_with;
         if is_fit && may_help && now >= requests.next_try_at {
             requests.pause_ms = (2 * requests.pause_ms).clamp(PAUSE_MS, PAUSE_MAX_MS);
             (requests.next_try_at, requests.tried_with) = (now + requests.pause_ms, reached);

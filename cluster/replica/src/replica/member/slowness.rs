@@ -134,7 +134,7 @@ impl Member {
 
     /// The fastest voter that could lead at once, if this node leads and is much slower.
     fn faster_successor(&self, node: &Node) -> Option<Identity> {
-        let own_ms = node.slowness.sync_ms().saturating_add(node.slowness.pause_ms());
+        let own_ms = node.slowness.delay_ms();
         plant!(node.settings, SlowLeaderStays, return None);
         let is_quiet = node.now < self.pacing.quiet_until;
         plant!(node.settings, HandoverNotPaced, is_quiet = false);
