@@ -63,7 +63,7 @@ pub(super) enum Blow {
     FullDisk,
     /// Its disk gives no answer.
     HungDisk,
-    /// The same, right after its last hang.
+    /// The same, right after a slow write.
     HungAgain,
     /// Its machine is half broken.
     Gray(Gray),
@@ -152,7 +152,9 @@ impl World {
         self.run_for(0, 4 * self.mix.delay_ms)?;
         self.report.pairs.failed_at_return += 1;
         let second = self.choose_blow([loser, winner]);
-        let hangs_again = [blow, second] == [Blow::HungDisk; 2];
+        // A write that was refused for a while has taken that long, too.
+        let was_slow = matches!(blow, Blow::HungDisk | Blow::FullDisk);
+        let hangs_again = was_slow && second == Blow::HungDisk;
         self.survive(if hangs_again { Blow::HungAgain } else { second }, [loser, winner])
     }
 
