@@ -9,7 +9,8 @@
 //! earlier releases ignore the first message and obey the second.
 //!
 //! A follower that is stalled (`stalls`) asks in the same way. If it is stalled under the next
-//! leader too, the fault is its own, and it asks no more.
+//! leader too, the fault is its own, and it asks no more. If it is a quorum by itself and has
+//! nobody to ask, it asks for the lead.
 //!
 //! Each change of leader stops commits for a moment, and in some networks no node reaches all
 //! others. So these rules keep the lead from going round:
@@ -91,24 +92,27 @@ impl Member {
         let passed_ms = (now - std::mem::replace(&mut bridge.looked_at, now)).min(ASK_EVERY_MS);
         let leaderless_ms = bridge.leaderless_ms.map_or(0, |ms| ms + passed_ms);
         bridge.leaderless_ms = is_leaderless.then_some(leaderless_ms);
-        let asked = bridge.asked;
-        let is_due = asked.is_none_or(|(_, at)| now >= at + ASK_EVERY_MS);
+        let is_due = bridge.asked.is_none_or(|(_, at)| now >= at + ASK_EVERY_MS);
         if !is_due || node.ending != Ending::No {
             return;
         }
-        let mut voters = if self.is_stranded() {
-            self.linked_members(node)
-        } else if let Some(leader) = self.leader_that_stalls(node) {
-            self.other_leaders(node, leader)
+        let request = if self.is_stranded() {
+            self.next_voter(node, None).map(|peer| (peer, peer))
         } else {
-            return;
+            self.leader_that_stalls(node).and_then(|leader| self.way_around(node, leader))
         };
-        voters.retain(|peer| self.core.config().rank_of(*peer) > 0);
-        let next = voters.iter().find(|peer| asked.is_none_or(|(last, _)| **peer > last));
-        if let Some(&peer) = next.or(voters.first()) {
+        if let Some((peer, successor)) = request {
             self.bridge.asked = Some((peer, now));
-            node.send(peer, PeerMessage::Transfer { to: peer.node });
+            node.send(peer, PeerMessage::Transfer { to: successor.node });
         }
+    }
+
+    /// The linked voter whose turn it is to be asked.
+    fn next_voter(&self, node: &Node, except: Option<Identity>) -> Option<Identity> {
+        let mut voters = self.linked_members(node);
+        voters.retain(|peer| Some(*peer) != except && self.core.config().rank_of(*peer) > 0);
+        let next = voters.iter().find(|it| self.bridge.asked.is_none_or(|(last, _)| **it > last));
+        next.or(voters.first()).copied()
     }
 
     /// The leader, if this follower is stalled and another leader may help.
@@ -121,14 +125,19 @@ impl Member {
         (self.has_settled_leader(node) && !is_catching_up).then_some(leader)
     }
 
-    fn other_leaders(&mut self, node: &Node, failed: Identity) -> BTreeSet<Identity> {
+    /// The peer that a stalled follower asks, and the node that should lead instead of `failed`.
+    fn way_around(&mut self, node: &Node, failed: Identity) -> Option<(Identity, Identity)> {
         let bridge = &mut self.bridge;
         bridge.failed_leader.take_if(|_| node.now >= bridge.stalled_at + QUIET_MS);
         bridge.stalled_at = node.now;
-        let is_first = *bridge.failed_leader.get_or_insert(failed) == failed;
-        let mut others = self.linked_members(node);
-        others.retain(|peer| is_first && *peer != failed);
-        others
+        if *bridge.failed_leader.get_or_insert(failed) != failed {
+            return None;
+        }
+        let own = node.identity();
+        match self.next_voter(node, Some(failed)) {
+            Some(peer) => Some((peer, peer)),
+            None => self.core.config().is_quorum(|who| who == own).then_some((failed, own)),
+        }
     }
 
     /// A stranded member asks this node to take the lead.
