@@ -85,6 +85,34 @@ fn a_slow_leader_hands_over_at_most_once_a_minute() {
 }
 
 #[test]
+fn a_slow_node_that_alone_reaches_all_others_keeps_the_lead() {
+    let mut mini = Mini::start(&[1, 1, 1]);
+    let first = mini.leader().unwrap();
+    let [bridge, stranded] = others(first);
+    run_with_disks(&mut mini, only_slow(bridge), MEASURED_MS);
+    mini.cut(first, stranded);
+    assert_eq!(run_with_disks(&mut mini, only_slow(bridge), MEASURED_MS), bridge);
+    for _ in 0..70 {
+        assert_eq!(run_with_disks(&mut mini, only_slow(bridge), 1_000), bridge);
+    }
+    mini.commit(first, "as before");
+    mini.commit(stranded, "through the slow node");
+}
+
+#[test]
+fn a_slow_node_that_reaches_all_others_asks_for_the_lead_again() {
+    let mut mini = Mini::start(&[1, 1, 1]);
+    let first = mini.leader().unwrap();
+    let [bridge, stranded] = others(first);
+    run_with_disks(&mut mini, [500; 3], MEASURED_MS);
+    mini.cut(first, stranded);
+    assert_eq!(run_with_disks(&mut mini, [500; 3], MEASURED_MS), bridge);
+    mini.operate(bridge, AdminRequest::TransferLeadership { to: NodeId(first as u32) });
+    assert_eq!(run_with_disks(&mut mini, [500; 3], 500), first);
+    assert_eq!(run_with_disks(&mut mini, [500; 3], MEASURED_MS), bridge);
+}
+
+#[test]
 fn neither_equal_slowness_nor_distance_moves_the_leader() {
     let mut mini = Mini::start(&[1, 1, 1]);
     let leader = mini.leader().unwrap();

@@ -17,7 +17,10 @@
 //!
 //! * A bridge that reaches all members, and is not slow, acts at once. No member is stranded when
 //!   it leads.
-//! * Any other bridge lets such a node go first, and tries only once with the same set of links.
+//! * Any other bridge lets such a node go first. Unless it reaches all members, it tries only once
+//!   with the same set of links.
+//! * A slow bridge hands the lead to no faster node for ten minutes, since that would probably
+//!   strand a member again.
 //! * The pause between two tries of a node doubles, until no member has asked it for a minute.
 
 use std::collections::BTreeSet;
@@ -47,12 +50,17 @@ const PAUSE_MAX_MS: Ticks = 600_000;
 /// A bridge forgets its tries when no member has asked it for this long, ms.
 const QUIET_MS: Ticks = 60_000;
 
+/// A slow bridge keeps the lead for this long, ms.
+const KEPT_MS: Ticks = 600_000;
+
 /// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Bridge {
     /// For how long this node has reached a quorum and no leader, as of its last look.
     leaderless_ms: Option<Ticks>,
     looked_at: Ticks,
+    /// The term in which it last asked for the lead, and when, if it was slow then.
+    slow_try: Option<(Term, Ticks)>,
     /// The peer that it asked last, and when.
     asked: Option<(Identity, Ticks)>,
     /// The term in which it knows a leader, and since when.
@@ -153,13 +161,22 @@ impl Member {
         requests.last_at = now;
         // By then the stranded member has asked every peer twice.
         let has_waited = now >= requests.first_at + 2 * ASK_EVERY_MS * members as Ticks;
-        let is_ideal = reached.len() + 1 == members && node.slowness.delay_ms() < SLOW_MS;
-        let may_help = is_ideal || has_waited && reached != requests.tried_with;
+        let reaches_all = reached.len() + 1 == members;
+        let is_slow = node.slowness.delay_ms() >= SLOW_MS;
+        let is_its_turn = has_waited || reaches_all && !is_slow;
+        let may_help = is_its_turn && (reaches_all || reached != requests.tried_with);
         if is_fit && may_help && now >= requests.next_try_at {
             requests.pause_ms = (2 * requests.pause_ms).clamp(PAUSE_MS, PAUSE_MAX_MS);
             (requests.next_try_at, requests.tried_with) = (now + requests.pause_ms, reached);
+            self.bridge.slow_try = is_slow.then_some((self.core.term(), now));
             node.send(leader, PeerMessage::Transfer { to: own.node });
         }
+    }
+
+    /// Whether this node was slow already when it asked for its present term, not long ago.
+    pub(super) fn is_slow_bridge(&self, node: &Node) -> bool {
+        let Some((asked_in, asked_at)) = self.bridge.slow_try else { return false };
+        self.core.term().0 == asked_in.0 + 1 && node.now < asked_at + KEPT_MS
     }
 
     fn has_settled_leader(&self, node: &Node) -> bool {

@@ -139,7 +139,8 @@ impl Member {
         let is_quiet = node.now < self.pacing.quiet_until;
         plant!(node.settings, HandoverNotPaced, is_quiet = false);
         let is_settled = node.ending == Ending::No && !self.core.pending_config();
-        if own_ms < SLOW_MS || !self.is_leading() || is_quiet || !is_settled {
+        let must_stay = is_quiet || !is_settled || self.is_slow_bridge(node);
+        if own_ms < SLOW_MS || !self.is_leading() || must_stay {
             return None;
         }
         let most_ms = own_ms / FASTER;
