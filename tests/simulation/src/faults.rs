@@ -277,6 +277,7 @@ impl World {
         self.report.add_counters(&process.replica.counters());
         self.history.crashed((slot as u64, self.lives[slot]));
         self.operators.crashed((slot, self.lives[slot]), self.now);
+        self.recoveries.crashed(slot);
         for peer in 0..self.nodes.len() {
             self.break_link(slot, peer, 3);
         }

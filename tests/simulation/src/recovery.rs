@@ -54,6 +54,11 @@ impl Recoveries {
         self.epoch
     }
 
+    /// The second operator gives up if the node dies before it has answered.
+    pub(crate) fn crashed(&mut self, slot: usize) {
+        self.apart.take_if(|apart| *apart == (slot, None));
+    }
+
     /// Whether nothing of it is under way.
     pub(crate) fn are_over(&self) -> bool {
         self.survivor.is_none() && self.apart.is_none()
