@@ -45,6 +45,11 @@ impl View<'_> {
         self.has_arrived && knows_term && self.core.leader().is_some()
     }
 
+    /// The member list that a leader's next entry follows. Other nodes know only the applied one.
+    pub(super) fn newest_member_list(&self) -> &MemberList {
+        self.leading.map_or(&self.node.member_list, |(_, member_list)| member_list)
+    }
+
     /// A listed node that is, or may be, of a release without leases. It would stop at the first
     /// grant in its log, and so acknowledge nothing that follows.
     pub(super) fn node_without_leases(&self) -> Option<NodeId> {

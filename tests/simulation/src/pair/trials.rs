@@ -432,4 +432,17 @@ mod tests {
         world.start_clients();
         world.do_without_arbiter([0, 1])
     }
+
+    mod slow {
+        use super::*;
+
+        /// Both nodes die just after one was given its rank. The winner has not applied that change
+        /// when it begins to lead, and its peer's disk hangs as it returns.
+        #[test]
+        fn a_winner_keeps_the_arbiter_for_a_rank_that_it_has_only_logged() {
+            let options = Options { pair: true, disks: true, upgrades: true, ..Options::default() };
+            let (_, failure) = crate::run(10_029_466, &options);
+            assert!(failure.is_none(), "{}", failure.unwrap());
+        }
+    }
 }

@@ -49,7 +49,7 @@ pub(super) fn shortfall_after_leave(view: &View<'_>, leaver: Identity) -> Option
     if view.core.config().rank_of(leaver) == 0 {
         return None;
     }
-    let member_list = view.leading.map_or(&view.node.member_list, |(_, member_list)| member_list);
+    let member_list = view.newest_member_list();
     let without = |voter: Voter| Voter {
         rank: if voter.node == leaver.node { 0 } else { voter.rank },
         ..voter

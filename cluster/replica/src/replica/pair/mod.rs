@@ -286,8 +286,8 @@ pub(super) fn is_stuck_peer(view: &View<'_>, peer: Identity) -> bool {
 }
 
 /// Whether the only voter is not meant to stay so. Otherwise an operator has ended the pair.
-fn awaits_peer(node: &Node) -> bool {
-    node.member_list.iter().filter(|(_, listed)| listed.rank > 0).count() > 1
+fn awaits_peer(view: &View<'_>) -> bool {
+    view.newest_member_list().iter().filter(|(_, listed)| listed.rank > 0).count() > 1
 }
 
 /// The other voter, also in a change that gives or takes its rank.
@@ -357,7 +357,7 @@ fn wanted_register(view: &View<'_>) -> Option<Wanted> {
     let config = core.config();
     let logged = config.arbitration();
     if config.sole_voter().is_some() {
-        return (logged.is_some() && !awaits_peer(node)).then_some(Wanted::NoArbiter);
+        return (logged.is_some() && !awaits_peer(view)).then_some(Wanted::NoArbiter);
     }
     let peer = working_peer(view)?;
     if !node.register.is_set && !peer.is_set {
@@ -422,7 +422,7 @@ fn next_content(
     has_marked: bool,
 ) -> Option<Content> {
     let View { node, core, .. } = *view;
-    if core.config().sole_voter().is_some() && !awaits_peer(node) {
+    if core.config().sole_voter().is_some() && !awaits_peer(view) {
         return None;
     }
     let is_tentative = peer(view).is_some_and(|peer| node.peers.knows_tentative_claims(peer.node));

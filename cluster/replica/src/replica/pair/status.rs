@@ -135,7 +135,7 @@ impl Pairing {
     pub(super) fn show(&mut self, view: &View<'_>) {
         let View { node, core, .. } = *view;
         let config = core.config();
-        let alone = config.sole_voter().filter(|_| config.arbiter.is_some() && awaits_peer(node));
+        let alone = config.sole_voter().filter(|_| config.arbiter.is_some() && awaits_peer(view));
         let alone = winner_elsewhere(view).or(alone).map(|who| who.node);
         let is_ready = is_covered(view);
         let trouble = trouble(view, alone.is_some() || is_ready);
