@@ -207,6 +207,7 @@ impl Runtime {
         });
         let addresses = self.nodes.iter().flatten().map(|node| node.addr.clone()).collect();
         let index = self.applier.database().visible_index();
-        Dated { standing: Standing { index, trouble, addresses }, lag_ms: self.replica.lag_ms() }
+        let lag_ms = self.replica.age_ms(self.now());
+        Dated { standing: Standing { index, trouble, addresses }, lag_ms }
     }
 }

@@ -179,6 +179,25 @@ fn recover_is_not_refused_for_a_quorum_that_has_fallen_silent() {
 }
 
 #[test]
+fn a_node_that_wakes_calls_its_data_as_old_as_its_pause() {
+    let mut mini = Mini::start(&[1, 1, 1]);
+    let leader = mini.leader().unwrap();
+    let [paused, _] = others(leader);
+    let age_ms = |mini: &Mini| mini.nodes[paused].replica.age_ms(mini.now());
+    assert_eq!(age_ms(&mini), 0);
+    mini.hold(move |from, to, _| from == paused || to == paused);
+    mini.submit(leader, "meanwhile");
+    mini.run_while_paused(paused, 4_000);
+    assert!(age_ms(&mini) >= 4_000, "before its first step");
+    mini.run(10);
+    assert!(ready(&mini, paused), "it has not noticed what it lacks");
+    assert!(age_ms(&mini) >= 4_000);
+    mini.release();
+    mini.run(1_000);
+    assert_eq!(age_ms(&mini), 0);
+}
+
+#[test]
 fn a_read_after_a_pause_waits_for_the_peers_to_connect_again() {
     let mut mini = Mini::start(&[1, 1, 1]);
     let leader = mini.leader().unwrap();

@@ -35,6 +35,8 @@ pub(super) struct Slowness {
     pauses: Samples,
     /// Until then a lack of links may be due to this node's own pause.
     waking_until: Ticks,
+    /// The beginning and the end of the last long pause.
+    long_pause: Option<(Ticks, Ticks)>,
 }
 
 #[derive(Debug, Default)]
@@ -152,7 +154,21 @@ impl Replica {
         self.node.slowness.pauses.add(1, gap_ms.saturating_mul(1_000));
         if gap_ms >= LONG_PAUSE_MS && member.core().leader().is_some() {
             self.node.slowness.waking_until = now + RECONNECT_MS;
+            self.node.slowness.long_pause = Some((self.node.now, now));
         }
+    }
+
+    /// How old this node's data may be at `now`, ms. After a long pause it cannot know what it has
+    /// missed, until it has had the time to hear from its leader or to give that one up.
+    pub fn age_ms(&self, now: Ticks) -> Ticks {
+        let unsure_ms = self.node.settings.core.election_timeout;
+        let paused_at = match self.node.slowness.long_pause {
+            // No step has seen this pause yet.
+            _ if now >= self.node.now + LONG_PAUSE_MS => self.node.now,
+            Some((began, ended)) if now < ended + unsure_ms => began,
+            _ => now,
+        };
+        self.lag_ms().max(now.saturating_sub(paused_at))
     }
 
     /// Adds fsyncs that commits wait for: their number, and the sum of their times.
