@@ -4,6 +4,7 @@ import json
 import sys
 from pathlib import Path
 
+import pytest
 from quorate.testing import LocalCluster
 
 from conftest import SECRET, SOURCES, dump_of_all
@@ -18,10 +19,14 @@ console.log(JSON.stringify([mode, db.prepare("SELECT count(*) FROM visit").pluck
 """
 
 
-def test_better_sqlite3_writes_at_each_node(nodes: LocalCluster, tmp_path: Path) -> None:
-    packages = SOURCES / "node"
+@pytest.mark.parametrize("version", [12, 13])  # their addons are set up differently
+def test_better_sqlite3_writes_at_each_node(
+    nodes: LocalCluster, tmp_path: Path, version: int
+) -> None:
+    packages = SOURCES / f"better-sqlite3-{version}"
     if not (packages / "node_modules/better-sqlite3").exists():
-        run("npm", "install", "--prefix", packages, "better-sqlite3@12", timeout=1800, check=True)
+        package = f"better-sqlite3@{version}"
+        run("npm", "install", "--prefix", packages, package, timeout=1800, check=True)
     (secret := tmp_path / "secret").write_text(SECRET)
     for node, address in enumerate(nodes._addresses):
         folder = tmp_path / str(node)

@@ -3,8 +3,14 @@
 "use strict";
 
 function reach(addon) {
-  addon.setErrorConstructor(Error); // the package sets its own before its first connection
-  const connection = new addon.Database(":memory:", ":memory:", true, false, false, 0, null, null);
+  // The package sets its own functions before its first connection.
+  if (addon.initialize) {
+    addon.initialize(Error, Array, Array, Object, Object);
+  } else {
+    addon.setErrorConstructor(Error); // before version 13
+  }
+  const unused = [null, null, null, null]; // a logger, an image and two descriptors
+  const connection = new addon.Database(":memory:", ":memory:", true, false, false, 0, ...unused);
   connection.loadExtension(process.env.QUORATE_SQLITE_EXTENSION);
   connection.close();
 }
@@ -13,7 +19,7 @@ const dlopen = process.dlopen;
 process.dlopen = function (module, ...rest) {
   const result = dlopen.call(this, module, ...rest);
   const addon = module.exports;
-  if (addon?.Database && addon.StatementIterator && addon.setErrorConstructor) {
+  if (addon?.Database && addon.StatementIterator && (addon.initialize || addon.setErrorConstructor)) {
     try {
       reach(addon);
     } catch (error) {
