@@ -151,7 +151,7 @@ impl Database {
         let limit = self.shared.params.max_connections;
         let one_more = |open: u64| ((open as u32) < limit).then(|| open + 1);
         let connections = &self.shared.connections;
-        match connections.fetch_update(Ordering::AcqRel, Ordering::Acquire, one_more) {
+        match connections.try_update(Ordering::AcqRel, Ordering::Acquire, one_more) {
             Ok(_) => Ok(Connection::new(self.clone(), User::Program)),
             Err(CLOSED) => Err(ConnectError::Closed),
             Err(_) => Err(ConnectError::ConnectionLimit { limit }),
@@ -193,7 +193,7 @@ impl Database {
     ) -> Result<R, Error> {
         let one_more = |open: u64| open.checked_add(User::Transact as u64);
         let connections = &self.shared.connections;
-        let counted = connections.fetch_update(Ordering::AcqRel, Ordering::Acquire, one_more);
+        let counted = connections.try_update(Ordering::AcqRel, Ordering::Acquire, one_more);
         counted.map_err(|_| ConnectError::Closed)?;
         let mut connection = Connection::new(self.clone(), User::Transact);
         transact::transact(&mut connection, isolation, body).map(|(result, _)| result)

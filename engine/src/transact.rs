@@ -24,6 +24,7 @@ pub(crate) fn transact<R>(
     loop {
         // It stays in its `Result`, since moving it takes long.
         let mut begun = connection.begin_into(Access::ReadWrite, isolation, |begun| begun);
+        #[allow(clippy::question_mark)]
         let transaction = match begun {
             Ok(ref mut transaction) => transaction,
             Err(error) => return Err(error.into()),

@@ -21,8 +21,9 @@ from tools import (
     ROOT,
     VERSION,
     call,
+    cross_options,
+    cross_rust,
     oldest_glibc,
-    oldest_rust,
     public_crates,
     triple,
     unpack,
@@ -58,7 +59,7 @@ def sdist(out: Path) -> Path:
 
 def toolchain(processor: str) -> dict[str, Any]:
     """All packages for a processor are built with these variables, and so share their crates."""
-    rust = {"CARGO_TARGET_DIR": CACHE / "native"} if processor == "x86_64" else oldest_rust()
+    rust = {"CARGO_TARGET_DIR": CACHE / "native"} if processor == "x86_64" else cross_rust()
     # The maintainer's flags may ask for their own processor. This also overrides cargo's files.
     return oldest_glibc(processor) | rust | {"RUSTFLAGS": ""}
 
@@ -84,7 +85,7 @@ def wheel(sdist: Path, processor: str) -> Path:
     out = sdist.parent
     arguments = f"--strip --compatibility {MANYLINUX}"
     if processor != "x86_64":
-        arguments += f" --target {triple(processor)}"
+        arguments = " ".join([arguments, *cross_options(processor)])
     with sources_of(sdist) as sources:
         (sources / notices.FILE).write_text(notices.of("quorate-python", processor), "utf-8")
         call(
@@ -165,7 +166,7 @@ def static_program(processor: str) -> Path:
     variables = toolchain(processor)
     folder = Path(variables["CARGO_TARGET_DIR"])
     if processor != "x86_64":
-        build.append(f"--target={triple(processor)}")
+        build += cross_options(processor)
         folder /= triple(processor)
     # The glibc that goes into the program is Debian's, which is newer than that of the wheels.
     linker = f"-Clinker={processor}-linux-gnu-gcc"

@@ -14,14 +14,16 @@ import seal
 from kit import Child, free_port, in_parallel, run, when
 from registry import Registry
 from tools import (
+    CACHE,
     OLDEST_GLIBC,
     OUT,
     ROOT,
     VERSION,
     call,
+    cross_options,
+    cross_rust,
     from_conda,
     oldest_gcc,
-    oldest_rust,
     unpack,
 )
 
@@ -185,9 +187,9 @@ def test_published_wheel_is_installed_by_name(registry, tmp_path):
     check_pip_install(tmp_path, *index, "--only-binary=:all:", f"quorate-db=={VERSION}")
 
 
-def test_published_crates_build_the_command_and_a_program_with_the_oldest_rust(registry, tmp_path):
+def test_published_crates_build_the_command_and_a_program(registry, tmp_path):
     (tmp_path / "config.toml").write_text(registry.cargo_settings())
-    rust = oldest_rust() | UNOPTIMISED | {"CARGO_HOME": tmp_path, "CARGO_TARGET_DIR": tmp_path}
+    rust = UNOPTIMISED | {"CARGO_HOME": tmp_path, "CARGO_TARGET_DIR": tmp_path}
     # The command depends on every other public crate.
     install = ["cargo", "install", "--debug", "--locked", f"quorate-cli@{VERSION}"]
     call(*install, "--root", tmp_path, cwd=tmp_path, **rust)
@@ -278,22 +280,26 @@ def test_library_for_small_devices_does_not_grow(tmp_path):
     check_records_in_c(tmp_path, "cc")
 
 
-def test_library_for_aarch64_with_the_oldest_rust(tmp_path):
+def test_library_for_aarch64(tmp_path):
     gcc, options = "aarch64-linux-gnu-gcc", ["--target=aarch64-unknown-linux-gnu", "--profile=dev"]
-    packing.install_library(tmp_path, *options, CC=gcc, **oldest_rust(), **UNOPTIMISED)
+    rust = cross_rust() | UNOPTIMISED | {"CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER": gcc}
+    build = ["cargo", "build", "--locked", "--package=quorate-c", *cross_options("aarch64")]
+    call(*build, CC_aarch64_unknown_linux_gnu=gcc, **rust)
+    built = {"QUORATE_PROGRAMS_ARE_BUILT": 1, "CARGO_TARGET_DIR": rust["CARGO_TARGET_DIR"]}
+    packing.install_library(tmp_path, *options, CC=gcc, **built)
     check_records_in_c(tmp_path, gcc, "qemu-aarch64", "-L", "/usr/aarch64-linux-gnu")
 
 
-def test_git_url_with_cargo_install_and_the_oldest_rust(tmp_path):
+def test_git_url_with_cargo_install(tmp_path):
     source = ["--git", ROOT.as_uri(), "--locked", "quorate-cli"]
-    rust = oldest_rust() | UNOPTIMISED
+    rust = UNOPTIMISED | {"CARGO_TARGET_DIR": CACHE / "native"}
     call("cargo", "install", "--debug", "--root", tmp_path, *source, cwd=tmp_path, **rust)
     check_demo(tmp_path / "bin/quorate")
 
 
-def test_git_url_with_pip_install_and_the_oldest_rust(tmp_path):
+def test_git_url_with_pip_install(tmp_path):
     source = f"git+{ROOT.as_uri()}#subdirectory=bindings/python"
-    rust = oldest_rust() | UNOPTIMISED
+    rust = UNOPTIMISED | {"CARGO_TARGET_DIR": CACHE / "native"}
     check_pip_install(tmp_path, source, MATURIN_PEP517_ARGS="--profile dev", **rust)
 
 

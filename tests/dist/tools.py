@@ -22,6 +22,8 @@ PYTHON_STEM = "quorate_db-" + VERSION.replace("-dev", ".dev0")
 ADDRESS: str = WORKSPACE["package"]["repository"]
 OLDEST_RUST: str = WORKSPACE["package"]["rust-version"]
 OLDEST_GLIBC = "2.28"
+# conda-forge's standard library for aarch64 lags behind, and fits only its own compiler.
+CROSS_RUST = "1.94"
 
 OUT = ROOT / "target/dist"
 
@@ -71,17 +73,22 @@ def from_conda(name: str, *arguments: str) -> Path:
     return folder
 
 
-def oldest_rust() -> dict[str, Any]:
-    """The variables that choose the oldest supported compiler. It also builds for aarch64."""
+def cross_rust() -> dict[str, Any]:
+    """The variables that choose the compiler for aarch64. It needs `cross_options`."""
     names = ["rust", f"rust-std-{triple('x86_64')}", f"rust-std-{triple('aarch64')}"]
-    wanted = [f"{name}={OLDEST_RUST}" for name in names]
-    programs = from_conda(f"rust-{OLDEST_RUST}", "--no-deps", *wanted) / "bin"
+    wanted = [f"{name}={CROSS_RUST}" for name in names]
+    programs = from_conda(f"rust-{CROSS_RUST}", "--no-deps", *wanted) / "bin"
     return {
         "PATH": f"{programs}:{os.environ['PATH']}",
         "CARGO": programs / "cargo",
         "RUSTC": programs / "rustc",
-        "CARGO_TARGET_DIR": CACHE / OLDEST_RUST,
+        "CARGO_TARGET_DIR": CACHE / CROSS_RUST,
     }
+
+
+def cross_options(processor: str) -> list[str]:
+    """The options of cargo and maturin for another processor."""
+    return [f"--target={triple(processor)}", "--ignore-rust-version"]
 
 
 def oldest_glibc(processor: str = "x86_64") -> dict[str, Any]:

@@ -138,7 +138,7 @@ fn follow(port: u16) -> Result<(), AnyError> {
 }
 
 fn store(table: &mut [[u8; VALUE_BYTES]], frames: &[u8]) {
-    for frame in frames.chunks_exact(FRAME_BYTES) {
+    for frame in frames.as_chunks::<FRAME_BYTES>().0 {
         let (record, value) = frame.split_first_chunk().expect("it is longer");
         table[u64::from_le_bytes(*record) as usize].copy_from_slice(value);
     }

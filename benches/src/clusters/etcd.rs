@@ -77,8 +77,8 @@ impl Cluster for Etcd {
     }
 
     fn leader(&mut self) -> Result<usize, AnyError> {
-        for node in 0..NODES {
-            let status = Connection::open(self.servers.addresses[node])?.call(STATUS, &[])?;
+        for (node, &address) in self.servers.addresses.iter().enumerate() {
+            let status = Connection::open(address)?.call(STATUS, &[])?;
             let (header, leader) = (field(&status, 1)?, field(&status, 4)?);
             let own = field(header.bytes, 2)?;
             if own.number == leader.number && own.number != 0 {

@@ -69,8 +69,8 @@ impl Galera {
     }
 
     fn load(&self) -> Result<(), AnyError> {
-        for node in 0..NODES {
-            let open = || Connection::open(self.servers.addresses[node]);
+        for &address in &self.servers.addresses {
+            let open = || Connection::open(address);
             retry(PATIENCE, PAUSE, || open()?.run("SELECT number FROM record LIMIT 1"))?;
         }
         let mut client = Connection::open(self.servers.addresses[0])?;

@@ -75,8 +75,8 @@ impl Cluster for ZooKeeper {
     }
 
     fn leader(&mut self) -> Result<usize, AnyError> {
-        for node in 0..NODES {
-            let mut server = connect(self.servers.addresses[node])?;
+        for (node, &address) in self.servers.addresses.iter().enumerate() {
+            let mut server = connect(address)?;
             server.write_all(b"srvr")?;
             let mut answer = String::new();
             server.read_to_string(&mut answer)?;

@@ -95,7 +95,7 @@ impl Drop for Delay {
         if let Some(round) = self.0 {
             OWN.set(None);
             let without = |all| (round_of(all) == round).then(|| all - 1);
-            let _ = DELAYS.fetch_update(SeqCst, SeqCst, without);
+            let _ = DELAYS.try_update(SeqCst, SeqCst, without);
         }
     }
 }
@@ -209,7 +209,7 @@ fn fork_begins(py: Python<'_>) {
 #[pyfunction]
 fn fork_is_over() {
     // The hooks may have been registered in the middle of this fork.
-    let _ = FORKS.fetch_update(SeqCst, SeqCst, |forks| forks.checked_sub(1));
+    let _ = FORKS.try_update(SeqCst, SeqCst, |forks| forks.checked_sub(1));
 }
 
 fn round_of(delays: u64) -> u32 {
@@ -218,7 +218,7 @@ fn round_of(delays: u64) -> u32 {
 
 fn forget_delays() {
     let next = |all| Some(u64::from(round_of(all).wrapping_add(1)) << 32);
-    let _ = DELAYS.fetch_update(SeqCst, SeqCst, next);
+    let _ = DELAYS.try_update(SeqCst, SeqCst, next);
 }
 
 /// How long a fork and a delay wait for each other. Both run the program's code, which may block.

@@ -70,7 +70,7 @@ impl Neighbours {
             // It never reads ahead: a serializable transaction would depend on a wider circle.
             let mut next = None;
             self.search.walk(py, transaction, 1, |handle, record, distance| {
-                if self.left.fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1)).is_ok() {
+                if self.left.try_update(Relaxed, Relaxed, |left| left.checked_sub(1)).is_ok() {
                     next = Some(transaction.found(handle, record)).zip(distance);
                 }
             })?;

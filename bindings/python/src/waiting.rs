@@ -177,7 +177,7 @@ fn count_attached(change: i32) {
     CALLBACKS.set(CALLBACKS.get() + change);
     let process = u64::from(Process::this().number()) << 32;
     let changed = |old| Some(process | u64::from(attached_here(old).saturating_add_signed(change)));
-    let _ = ATTACHED.fetch_update(Ordering::SeqCst, Ordering::SeqCst, changed);
+    let _ = ATTACHED.try_update(Ordering::SeqCst, Ordering::SeqCst, changed);
 }
 
 /// True once the interpreter ends. A thread that wants to run Python then is ended by force.

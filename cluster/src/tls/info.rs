@@ -161,8 +161,7 @@ fn common_name(subject: &[u8]) -> Option<String> {
         }
         let text = parts.next()?;
         found = Some(if text.tag() == Tag::BmpString {
-            let units =
-                text.value().chunks_exact(2).map(|two| u16::from_be_bytes([two[0], two[1]]));
+            let units = text.value().as_chunks().0.iter().copied().map(u16::from_be_bytes);
             String::from_utf16_lossy(&units.collect::<Vec<_>>())
         } else {
             String::from_utf8_lossy(text.value()).into_owned()

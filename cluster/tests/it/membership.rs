@@ -204,8 +204,8 @@ fn a_change_asked_of_a_dying_leader_is_made_once() {
     mini.link(old, asked);
     mini.link(old, (old + 2) % 3);
     mini.run(500);
-    for node in 0..3 {
-        assert_eq!(mini.nodes[node].listed.len(), 4, "once, on node {node}");
+    for (number, node) in mini.nodes[..3].iter().enumerate() {
+        assert_eq!(node.listed.len(), 4, "once, on node {number}");
     }
 }
 

@@ -16,6 +16,10 @@ pub(super) fn challenge(nonce: u128) -> String {
     )
 }
 
+fn hex(digest: impl Into<[u8; 16]>) -> String {
+    format!("{:032x}", u128::from_be_bytes(digest.into()))
+}
+
 /// The user that a response proves, and the server's own proof for the client.
 pub(super) fn verify(response: &[u8], nonce: &str, users: &SaslUsers) -> Option<(String, String)> {
     let fields = parse(response)?;
@@ -33,8 +37,8 @@ pub(super) fn verify(response: &[u8], nonce: &str, users: &SaslUsers) -> Option<
     let proof = |secret: &[u8], method: &str| {
         let a1 = Md5::new().chain_update(Md5::digest(secret));
         let a1 = a1.chain_update(format!(":{nonce}:{cnonce}{authzid}")).finalize();
-        let a2 = Md5::digest(format!("{method}:{uri}"));
-        format!("{:x}", Md5::digest(format!("{a1:x}:{nonce}:00000001:{cnonce}:auth:{a2:x}")))
+        let (a1, a2) = (hex(a1), hex(Md5::digest(format!("{method}:{uri}"))));
+        hex(Md5::digest(format!("{a1}:{nonce}:00000001:{cnonce}:auth:{a2}")))
     };
     // The RFC hashes text in Latin-1 where that is possible. Many clients always take UTF-8.
     let latin1: Option<Vec<u8>> = secret.chars().map(|c| u8::try_from(c).ok()).collect();

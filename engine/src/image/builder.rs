@@ -183,7 +183,7 @@ impl ImageBuilder {
 
     /// The log index of the image, once its first piece was pushed.
     pub fn index(&self) -> Option<Index> {
-        Some(self.root.index).filter(|_| !matches!(self.expected, Expected::Head))
+        (!matches!(self.expected, Expected::Head)).then_some(self.root.index)
     }
 
     /// True if all pieces came and everything in them is sound.

@@ -222,7 +222,8 @@ impl Dictionary {
                     target.past.is_strict = true;
                     diff = data.with_labels().diff(&target.with_labels());
                 }
-                (Some(target).filter(|_| diff.is_applicable() && !diff.changes().is_empty()), diff)
+                let is_wanted = diff.is_applicable() && !diff.changes().is_empty();
+                (is_wanted.then_some(target), diff)
             }
             Err(refusal) => (None, refusal),
         };

@@ -128,7 +128,7 @@ impl<'g> Group<'g> {
     fn as_stored(&self) -> Option<Vec<usize>> {
         let thing = |declared: &Declared<'_>| {
             let former = declared.former.iter().rev().map(String::as_str);
-            let own = Some(declared.name).filter(|_| !declared.is_claimed);
+            let own = (!declared.is_claimed).then_some(declared.name);
             let names = former.chain(declared.successor).chain(own);
             names.flat_map(|name| self.named(name)).find(|it| it.is_first).map(|it| it.at)
         };
@@ -286,7 +286,7 @@ impl<'g> Group<'g> {
         holders.retain(|holder| is_stored(holder) || Some(names_of(holder).len()) == most);
         // First an application's rename, then one that is made, then one that is still to be made.
         holders.sort_by_key(|holder| {
-            let now = Some(self.present_name(holder)).filter(|_| self.asker != Asker::Application);
+            let now = (self.asker != Asker::Application).then(|| self.present_name(holder));
             let is_made = now == Some(declared.name) && names_of(holder) != [declared.name];
             let is_due = now == declared.former.first().map(String::as_str);
             (!is_stored(holder), !is_made, !is_due)

@@ -113,7 +113,7 @@ fn may_prefer_null(
         Node::Binary { left, operator, .. }
             if operator == Operator::Equal || operator.is_order() =>
         {
-            Some(left).filter(|_| !is_nested)
+            (!is_nested).then_some(left)
         }
         _ => None,
     };

@@ -363,7 +363,7 @@ const HEADER: usize = 56;
 fn newest_batch(files: &BTreeMap<String, Vec<u8>>) -> Option<(String, usize, usize)> {
     let mut batches = Vec::new();
     for (name, bytes) in files {
-        let blocks = bytes.chunks_exact(PAGE).enumerate();
+        let blocks = bytes.as_chunks::<PAGE>().0.iter().enumerate();
         for (number, block) in blocks.filter(|(_, block)| block.starts_with(b"QLB1")) {
             let sequence = u64::from_le_bytes(block[8..16].try_into().unwrap());
             let body = u32::from_le_bytes(block[48..52].try_into().unwrap()).max(1);

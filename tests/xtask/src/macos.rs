@@ -8,7 +8,8 @@ use crate::{process, skipped, tools};
 const TARGET: &str = "aarch64-apple-darwin";
 
 /// The standard library fits only the compiler of its own version, so both come from conda-forge.
-const RUST: &str = "1.94.0";
+/// Its builds lag behind the Rust that the project requires.
+const RUST: &str = "1.96.0";
 
 pub(crate) fn run() -> Result<(), String> {
     let folder = process::root().join(format!("target/conda/rust-{RUST}-macos"));
@@ -31,7 +32,14 @@ pub(crate) fn run() -> Result<(), String> {
 
 fn clippy(programs: &Path) -> Result<Command, String> {
     let mut clippy = Command::new(programs.join("cargo"));
-    clippy.args(["clippy", "--locked", "--keep-going", "--target", TARGET]);
+    clippy.args([
+        "clippy",
+        "--locked",
+        "--keep-going",
+        "--ignore-rust-version",
+        "--target",
+        TARGET,
+    ]);
     // These depend on all other crates of the product.
     clippy.args(["--package=quorate-c", "--package=quorate-cli", "--package=quorate-python"]);
     clippy.arg("--target-dir").arg(process::target().join("macos"));
@@ -41,9 +49,9 @@ fn clippy(programs: &Path) -> Result<Command, String> {
     let folders = [programs.to_owned()].into_iter().chain(std::env::split_paths(&path));
     clippy.env("PATH", std::env::join_paths(folders).map_err(|e| format!("the PATH: {e}"))?);
     clippy.env("CARGO", programs.join("cargo")).env("RUSTC", programs.join("rustc"));
-    // The stand-ins for the C compiler, the archiver and Apple's SDK.
+    // The stand-ins for the compilers of C and C++, the archiver and Apple's SDK.
     let target = TARGET.replace('-', "_");
-    clippy.env(format!("CC_{target}"), "true").env(format!("AR_{target}"), "true");
+    clippy.envs(["CC", "CXX", "AR"].map(|tool| (format!("{tool}_{target}"), "true")));
     clippy.env("SDKROOT", "/").env("PYO3_NO_PYTHON", "1");
     Ok(clippy)
 }

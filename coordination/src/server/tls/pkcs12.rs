@@ -4,7 +4,7 @@
 use std::num::NonZeroU32;
 
 use cbc::cipher::block_padding::Pkcs7;
-use cbc::cipher::{BlockCipher, BlockDecryptMut, InnerIvInit, KeyInit};
+use cbc::cipher::{BlockCipherDecrypt, BlockModeDecrypt, InnerIvInit, KeyInit};
 use ring::{digest, hmac, pbkdf2};
 use rustls::pki_types::PrivateKeyDer;
 
@@ -145,11 +145,11 @@ fn decrypt_pbes2(parameters: Value<'_>, data: &[u8], password: &str) -> Result<V
 
 fn decrypt_cbc<C>(key: &[u8], iv: &[u8], data: &[u8]) -> Result<Vec<u8>, Fault>
 where
-    C: BlockCipher + BlockDecryptMut + KeyInit,
+    C: BlockCipherDecrypt + KeyInit,
 {
     let mode = C::new_from_slice(key).and_then(|it| cbc::Decryptor::inner_iv_slice_init(it, iv));
     let mut buffer = data.to_vec();
-    let plain = mode.map_err(|_| Fault::Damaged)?.decrypt_padded_mut::<Pkcs7>(&mut buffer);
+    let plain = mode.map_err(|_| Fault::Damaged)?.decrypt_padded::<Pkcs7>(&mut buffer);
     // One wrong password in 256 gives valid padding, but hardly any gives valid DER.
     plain.ok().filter(|it| Value::parse(it).is_ok()).map(<[u8]>::to_vec).ok_or(Fault::Password)
 }

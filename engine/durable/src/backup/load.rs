@@ -313,7 +313,7 @@ fn head(body: &[u8]) -> Result<(BackupInfo, &str), Malformed> {
     let mut from = Reader::new(body);
     let (name, ddl) = (from.str()?.to_owned(), from.str()?);
     let is_increment = from.u8()? == 1;
-    let since = Some(Index(from.u64()?)).filter(|_| is_increment);
+    let since = is_increment.then_some(Index(from.u64()?));
     let (index, state_hash) = (Index(from.u64()?), from.u128()?);
     if since.is_some_and(|since| since > index) || index.0 == u64::MAX {
         return Err(from.malformed("an increment that ends before it begins"));

@@ -115,7 +115,7 @@ fn worker() {
     let (db, _log_writer) =
         open("d", dictionary(), DatabaseParams::default(), &durability).unwrap();
     let first = numbers(&db).last().map_or(0, |last| last + 1);
-    for number in first.. {
+    for number in first..=u64::MAX {
         insert(&db, number).unwrap();
         println!("stored {number}");
     }

@@ -240,11 +240,11 @@ fn apply(region: &mut Region, model: &mut Model, planned: &Planned, creation: u6
         if is_record_first && planned.new.is_none() {
             region.remove_record(0, *id);
         }
-        for position in 0..SHAPES.len() {
+        for (position, entries) in model.entries.iter_mut().enumerate() {
             let key = key_in(position, key, *id);
             assert!(region.remove_entry(0, position, &key, *id));
             assert!(!region.remove_entry(0, position, &key, *id));
-            assert!(model.entries[position].remove(&(key, *id)));
+            assert!(entries.remove(&(key, *id)));
         }
     }
     let Some((key, bytes)) = &planned.new else {
@@ -260,10 +260,10 @@ fn apply(region: &mut Region, model: &mut Model, planned: &Planned, creation: u6
     if is_record_first {
         region.put_record(0, id, creation, &image);
     }
-    for position in 0..SHAPES.len() {
+    for (position, entries) in model.entries.iter_mut().enumerate() {
         let key = key_in(position, key, id);
         region.add_entry(0, position, &key, id);
-        model.entries[position].insert((key, id));
+        entries.insert((key, id));
     }
     if !is_record_first {
         region.put_record(0, id, creation, &image);

@@ -218,8 +218,8 @@ impl World {
 
     fn apply_all(&mut self) {
         for node in [&self.leader, &self.follower] {
-            for index in node.applier.applied().0 as usize..self.log.len() {
-                node.applier.apply(Index(index as u64 + 1), &self.log[index]).unwrap();
+            for (index, entry) in (1..).zip(&self.log).skip(node.applier.applied().0 as usize) {
+                node.applier.apply(Index(index), entry).unwrap();
             }
             node.applier.publish();
             check(&node.db, self.states.last().unwrap());

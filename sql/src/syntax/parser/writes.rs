@@ -113,7 +113,8 @@ impl Parser<'_> {
         if let Some(query) = self.query().filter(|_| self.sees_end_of_rows()) {
             return Some(query);
         }
-        Some(self.skip_query(&start)).filter(|_| self.at > start.at)
+        let query = self.skip_query(&start);
+        (self.at > start.at).then_some(query)
     }
 
     fn joined_tables(&mut self, write: &mut Write) -> Option<()> {

@@ -179,8 +179,8 @@ impl Draft {
         ids.copy_from_slice(self.ids[rows.clone()].as_bytes());
         let (ends, body) = body.split_at_mut(count * size_of::<u16>());
         let from = span(&self.ends, rows.clone());
-        for (to, end) in ends.chunks_exact_mut(size_of::<u16>()).zip(&self.ends[rows]) {
-            to.copy_from_slice(&(end - from.start as u16).to_ne_bytes());
+        for (to, end) in ends.as_chunks_mut().0.iter_mut().zip(&self.ends[rows]) {
+            *to = (end - from.start as u16).to_ne_bytes();
         }
         body[..from.len()].copy_from_slice(&self.rows[from]);
     }
