@@ -6,6 +6,7 @@
 #![cfg(loom)]
 #![allow(clippy::unwrap_used)]
 
+use std::mem::ManuallyDrop;
 use std::sync::{Arc, Mutex};
 
 use loom::thread;
@@ -113,9 +114,13 @@ fn beside_a_worker(case: Case, prepare: fn(&mut Region)) {
             slots[0].set_word(2);
             let seen = (Arc::clone(&slots), Arc::clone(&blocks));
             let worker = spawn(move || {
+                // If the owner fails, loom unwinds this thread outside of the model. Dropping a
+                // version there would abort the test.
+                let seen = ManuallyDrop::new(seen);
                 let word = seen.0[1].pin_word(&seen.0[0]);
-                let version = Arc::clone(&seen.1.lock().unwrap()[word / 2 - 1]);
+                let version = ManuallyDrop::new(Arc::clone(&seen.1.lock().unwrap()[word / 2 - 1]));
                 read(&version, case.1[0]);
+                drop((ManuallyDrop::into_inner(version), ManuallyDrop::into_inner(seen)));
             });
             for (id, block) in case.1.iter().zip(2..) {
                 insert(&mut writer, &mut ids, *id);
