@@ -243,7 +243,7 @@ impl<A: Wire, B: Wire> Wire for (A, B) {
 }
 
 /// A count of four bytes, then the items. Only the input's length limits the count; a list with a
-/// limit of its own is decoded by [`decode_list`].
+/// limit of its own is decoded by `decode_list`.
 impl<T: Wire> Wire for Vec<T> {
     fn encode(&self, to: &mut impl Sink) {
         u32::try_from(self.len()).unwrap_or(u32::MAX).encode(to);
