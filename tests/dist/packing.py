@@ -61,7 +61,7 @@ def toolchain(processor: str) -> dict[str, Any]:
     """All packages for a processor are built with these variables, and so share their crates."""
     rust = {"CARGO_TARGET_DIR": CACHE / "native"} if processor == "x86_64" else cross_rust()
     # The maintainer's flags may ask for their own processor. This also overrides cargo's files.
-    return oldest_glibc(processor) | rust | {"RUSTFLAGS": ""}
+    return {"RUSTFLAGS": ""} | oldest_glibc(processor) | rust
 
 
 @contextmanager

@@ -24,6 +24,8 @@ OLDEST_RUST: str = WORKSPACE["package"]["rust-version"]
 OLDEST_GLIBC = "2.28"
 # conda-forge's standard library for aarch64 lags behind, and fits only its own compiler.
 CROSS_RUST = "1.94"
+# What the product uses of the next release, in which these became stable.
+CROSS_FEATURES = "atomic_try_update,cfg_select"
 
 OUT = ROOT / "target/dist"
 
@@ -82,6 +84,8 @@ def cross_rust() -> dict[str, Any]:
         "PATH": f"{programs}:{os.environ['PATH']}",
         "CARGO": programs / "cargo",
         "RUSTC": programs / "rustc",
+        "RUSTC_BOOTSTRAP": 1,
+        "RUSTFLAGS": f"-Zcrate-attr=feature({CROSS_FEATURES})",
         "CARGO_TARGET_DIR": CACHE / CROSS_RUST,
     }
 
