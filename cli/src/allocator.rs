@@ -22,6 +22,9 @@ static IS_LIMITED: LazyLock<bool> = LazyLock::new(|| {
         // reserve 64 MiB.
         unsafe { nix::libc::mallopt(nix::libc::M_ARENA_MAX, 1) };
     }
+    // Huge pages would inflate its heap. Its feature `no_thp` is of no use, because that disables
+    // them for the whole process, and so for the store and for child processes.
+    mimalloc::option_set_enabled(mimalloc::sys::mi_option_allow_thp, false);
     is_limited
 });
 

@@ -105,6 +105,15 @@ fn is_gone(process: Pid) -> bool {
     fs::read_to_string(format!("/proc/{process}/stat")).map_or(true, |stat| stat.contains(") Z "))
 }
 
+/// An allocator can disable them for its process, and children inherit that.
+#[test]
+fn the_command_may_use_huge_pages_as_its_caller_does() {
+    let own = fs::read_to_string("/proc/self/status").unwrap();
+    let own = own.lines().find(|line| line.starts_with("THP_enabled")).unwrap();
+    let site = Site::new();
+    assert_eq!(site.start("lock /pages", "grep THP_enabled /proc/self/status").line(), own);
+}
+
 #[test]
 fn the_command_gets_its_fence_and_its_streams_and_gives_its_status() {
     let site = Site::new();
