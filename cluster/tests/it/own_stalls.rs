@@ -192,9 +192,22 @@ fn a_node_that_wakes_calls_its_data_as_old_as_its_pause() {
     mini.run(10);
     assert!(ready(&mini, paused), "it has not noticed what it lacks");
     assert!(age_ms(&mini) >= 4_000);
+    mini.run_while_paused(paused, 600);
+    assert!(age_ms(&mini) >= 4_600, "a second pause adds to the first");
+    mini.run(10);
+    assert!(age_ms(&mini) >= 4_600);
     mini.release();
     mini.run(1_000);
     assert_eq!(age_ms(&mini), 0);
+}
+
+#[test]
+fn a_single_node_misses_nothing_in_a_pause() {
+    let mut mini = Mini::start(&[1]);
+    mini.run_while_paused(0, 4_000);
+    assert_eq!(mini.nodes[0].replica.age_ms(mini.now()), 0);
+    mini.run(10);
+    assert_eq!(mini.nodes[0].replica.age_ms(mini.now()), 0);
 }
 
 #[test]

@@ -35,7 +35,7 @@ pub(super) struct Slowness {
     pauses: Samples,
     /// Until then a lack of links may be due to this node's own pause.
     waking_until: Ticks,
-    /// The beginning and the end of the last long pause.
+    /// The beginning and the end of the last long pause, or of several that came close together.
     long_pause: Option<(Ticks, Ticks)>,
 }
 
@@ -154,21 +154,34 @@ impl Replica {
         self.node.slowness.pauses.add(1, gap_ms.saturating_mul(1_000));
         if gap_ms >= LONG_PAUSE_MS && member.core().leader().is_some() {
             self.node.slowness.waking_until = now + RECONNECT_MS;
-            self.node.slowness.long_pause = Some((self.node.now, now));
+            let began = self.unsure_since(self.node.now).unwrap_or(self.node.now);
+            self.node.slowness.long_pause = Some((began, now));
         }
     }
 
     /// How old this node's data may be at `now`, ms. After a long pause it cannot know what it has
     /// missed, until it has had the time to hear from its leader or to give that one up.
     pub fn age_ms(&self, now: Ticks) -> Ticks {
-        let unsure_ms = self.node.settings.core.election_timeout;
-        let paused_at = match self.node.slowness.long_pause {
+        // Nobody else can have committed anything.
+        let is_sole_leader = self.stage.member().is_some_and(|member| {
+            let (core, own) = (member.core(), self.node.identity());
+            core.leader() == Some(own) && core.config().is_quorum(|who| who == own)
+        });
+        let paused_at = if is_sole_leader {
+            now
+        } else if now >= self.node.now + LONG_PAUSE_MS {
             // No step has seen this pause yet.
-            _ if now >= self.node.now + LONG_PAUSE_MS => self.node.now,
-            Some((began, ended)) if now < ended + unsure_ms => began,
-            _ => now,
+            self.unsure_since(self.node.now).unwrap_or(self.node.now)
+        } else {
+            self.unsure_since(now).unwrap_or(now)
         };
         self.lag_ms().max(now.saturating_sub(paused_at))
+    }
+
+    /// The start of the pauses in which this node may have missed commits, as it knows at `now`.
+    fn unsure_since(&self, now: Ticks) -> Option<Ticks> {
+        let (began, ended) = self.node.slowness.long_pause?;
+        (now < ended + self.node.settings.core.election_timeout).then_some(began)
     }
 
     /// Adds fsyncs that commits wait for: their number, and the sum of their times.
