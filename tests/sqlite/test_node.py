@@ -1,4 +1,4 @@
-"""A Node application with better-sqlite3 under ``quorate sqlite run``. npm compiles that."""
+"""A Node application with better-sqlite3 under ``quorate sqlite run``. npm installs that."""
 
 import json
 import sys
