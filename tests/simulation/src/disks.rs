@@ -248,7 +248,8 @@ impl World {
         let (keeping, damage) =
             self.machines[node].open(self.mix.is_sync, self.options.bug, &self.digest)?;
         let past = keeping.past();
-        self.note(|| format!("node {node} was {past:?}: {damage}"));
+        let cut = if keeping.storage.is_cut() { ", and its last write was cut" } else { "" };
+        self.note(|| format!("node {node} was {past:?}: {damage}{cut}"));
         match past {
             Past::Same { .. } => self.report.disks.came_back_same += 1,
             Past::Promised { .. } => self.report.disks.came_back_promised += 1,

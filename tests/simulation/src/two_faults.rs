@@ -21,6 +21,13 @@ fn end_of(core: &Core) -> LogEnd {
     (last_term, last)
 }
 
+/// A node of a pair needs no other vote, but it claims nothing while its own log may lack entries.
+fn waits_for_lost_entries(core: &Core) -> bool {
+    let cannot_claim =
+        core.config().arbitration().is_some() && core.bound().is_some() && !core.connected_quorum();
+    core.blocked_by().is_some() || cannot_claim
+}
+
 impl World {
     /// True if the seed has the two faults. The dead node is about to start again then.
     pub(crate) fn strike_twice(&mut self, seed: u64) -> Result<bool, String> {
@@ -91,9 +98,10 @@ impl World {
         Err(format!("{wrong}: {}", self.describe()))
     }
 
-    /// A quorum with a cut log waits for a voter that has lost its disk. Once the storm is over, an
-    /// operator who reads that restarts the cut nodes with `accept_loss_after_ms`. The storm takes
-    /// no commit's last copy, so none may be missing afterwards.
+    /// A quorum with a cut log waits for a voter that has lost its disk, and so does the other node
+    /// of a pair. Once the storm is over, an operator who reads that restarts the cut nodes with
+    /// `accept_loss_after_ms`. The storm takes no commit's last copy, so none may be missing
+    /// afterwards.
     pub(crate) fn give_up_lost_disks(&mut self) -> Result<(), String> {
         if !self.mix.disks {
             return Ok(());
@@ -104,7 +112,7 @@ impl World {
         let is_running = |who| self.nodes.iter().flatten().any(|it| it.identity == who);
         let lacks_voter =
             |core: &Core| !core.deciding_config().identities().into_iter().all(is_running);
-        if !self.cores().any(|core| core.blocked_by().is_some() && lacks_voter(core)) {
+        if !self.cores().any(|core| waits_for_lost_entries(core) && lacks_voter(core)) {
             return Ok(());
         }
         self.report.disks.losses_accepted += 1;
