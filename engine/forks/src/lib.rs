@@ -40,6 +40,7 @@ use std::os::fd::{AsRawFd, RawFd};
 use std::sync::atomic::{AtomicI32, AtomicU32, Ordering};
 use std::sync::{Once, OnceLock};
 use std::thread;
+use std::time::Duration;
 
 use nix::libc;
 
@@ -75,6 +76,9 @@ static TABLE: Table = Table::new();
 /// How many forks have begun, and how many of them have finished.
 static BEGUN: AtomicU32 = AtomicU32::new(0);
 static OVER: AtomicU32 = AtomicU32::new(0);
+
+/// How many calls of [`between_forks`] are under way.
+static BUSY: AtomicU32 = AtomicU32::new(0);
 
 static DEPTH: AtomicU32 = AtomicU32::new(0);
 static HANDLERS: Once = Once::new();
@@ -160,6 +164,22 @@ pub fn unshared<T: AsRawFd>(make: impl Fn() -> io::Result<T>) -> io::Result<(Uns
     }
 }
 
+/// Runs `work` unless a fork is under way, and lets the next fork wait for its end. It is for a
+/// thread that the program does not know of, and that takes a lock which the child may need.
+/// `work` must take milliseconds: a fork waits for about a second at most.
+pub fn between_forks<T>(work: impl FnOnce() -> T) -> Option<T> {
+    struct Busy;
+    impl Drop for Busy {
+        fn drop(&mut self) {
+            BUSY.fetch_sub(1, Ordering::SeqCst);
+        }
+    }
+    register_handlers();
+    BUSY.fetch_add(1, Ordering::SeqCst);
+    let _busy = Busy;
+    (OVER.load(Ordering::SeqCst) == BEGUN.load(Ordering::SeqCst)).then(work)
+}
+
 /// How many forks lie between this process and the one that first used this crate. A value that was
 /// made at another depth is a copy of an ancestor's. The call costs two loads, and notices the
 /// forks of C code too, which a language's own hooks miss.
@@ -181,7 +201,10 @@ fn register_handlers() {
 }
 
 extern "C" fn begins() {
+    const PAUSES: u32 = 4_000;
     BEGUN.fetch_add(1, Ordering::SeqCst);
+    let pauses = (0..PAUSES).take_while(|_| BUSY.load(Ordering::SeqCst) > 0);
+    pauses.for_each(|_| thread::sleep(Duration::from_micros(250)));
 }
 
 extern "C" fn is_over() {
@@ -191,6 +214,7 @@ extern "C" fn is_over() {
 /// Runs in the child, in its only thread, before `fork` returns there.
 extern "C" fn in_child() {
     DEPTH.fetch_add(1, Ordering::Relaxed);
+    BUSY.store(0, Ordering::SeqCst);
     OVER.store(BEGUN.load(Ordering::SeqCst), Ordering::SeqCst);
     memory::replace_all();
     let mut nothing = open_nothing();

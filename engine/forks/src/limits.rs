@@ -38,8 +38,13 @@ pub fn free_bytes() -> Option<u64> {
     [ADDRESSES, DATA].into_iter().filter_map(left_of).min()
 }
 
+/// How much more `ulimit -d` allows.
+pub fn free_data_bytes() -> Option<u64> {
+    left_of(DATA)
+}
+
 /// How much more `ulimit -v` allows.
-pub(crate) fn free_address_bytes() -> Option<u64> {
+pub fn free_address_bytes() -> Option<u64> {
     left_of(ADDRESSES)
 }
 

@@ -7,10 +7,13 @@ use std::io::{self, Read, Write};
 use std::os::fd::{AsRawFd, OwnedFd, RawFd};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
+use std::time::Duration;
 
 use nix::libc;
-use quorate_forks::{Unshared, depth, unshared};
+use quorate_forks::{Unshared, between_forks, depth, unshared};
 
 /// A child that lives until this is dropped, and how it ended.
 struct Child {
@@ -193,4 +196,24 @@ fn a_child_is_one_deeper_than_its_parent() {
     let parents = depth();
     assert!(Child::fork(|| depth() == parents + 1).was_right());
     assert_eq!(depth(), parents);
+}
+
+#[test]
+fn a_child_finds_no_lock_taken_that_is_held_only_between_forks() {
+    let (lock, has_ended) = (Mutex::new(()), AtomicBool::new(false));
+    let hold = || {
+        let _guard = lock.lock().unwrap();
+        thread::sleep(Duration::from_millis(1));
+    };
+    let are_right = thread::scope(|scope| {
+        scope.spawn(|| {
+            while !has_ended.load(Ordering::Relaxed) {
+                between_forks(hold);
+            }
+        });
+        let are_right = (0..20).all(|_| Child::fork(|| lock.try_lock().is_ok()).was_right());
+        has_ended.store(true, Ordering::Relaxed);
+        are_right
+    });
+    assert!(are_right);
 }
