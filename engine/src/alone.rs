@@ -74,9 +74,6 @@ pub(crate) fn commit(
         .or_refuse(REPLICATED, write_set, |it| it.apply_unobserved(dictionary, index, write_set))?
         .expect("a write set that was certified under this lock fits the state");
     shared.publish(&mut writer);
-    if !write_set.emptied.is_empty() {
-        writer.free_emptied();
-    }
     if !shared.forget_history(&mut writer, || true) {
         writer.observe_alone(&footprint.unwrap_or_else(|| footprint_of(write_set)));
     }

@@ -226,6 +226,12 @@ impl Applier {
         crate::reserve::reserve_bytes(self.allowed_bytes())
     }
 
+    /// A limit, and as much as remedies may add to it.
+    #[doc(hidden)]
+    pub fn with_reserve(allowed_bytes: u64) -> u64 {
+        allowed_bytes.saturating_add(crate::reserve::reserve_bytes(allowed_bytes))
+    }
+
     /// The outcome of a transaction in the working state.
     pub fn outcome(&self, id: TransactionId) -> Outcome {
         self.database.shared.writer.lock().exactly_once().outcome(id)
@@ -273,7 +279,7 @@ impl Applier {
     }
 
     /// The maximum size of this database's segment, in bytes. The cluster's leader needs it; see
-    /// [`Applier::meet_segments`].
+    /// [`Applier::meet_voters`].
     pub fn segment_size_bytes(&self) -> u64 {
         self.database.shared.segment_bytes
     }
@@ -283,10 +289,30 @@ impl Applier {
         crate::MemoryBudget::of_machine()
     }
 
-    /// Sets the maximum segment sizes of the cluster's other nodes, in bytes. As a leader this node
-    /// admits only as much data as all of them can hold, unless its program set a size.
-    pub fn meet_segments(&self, sizes_bytes: Vec<u64>) {
-        self.database.shared.change_room(|writer| writer.room.meet(sizes_bytes));
+    /// What this node tells the others about its memory. Asks the system.
+    #[doc(hidden)]
+    pub fn report_memory(&self) -> crate::MemoryReport {
+        self.database.shared.writer.lock().report_memory()
+    }
+
+    /// Sets the cluster's other voters. As a leader this node admits only as much data as the
+    /// limits of all of them allow, unless its program set a size. In any case it admits no more
+    /// than `quorum_bytes`, which a quorum can hold under its hard limits.
+    #[doc(hidden)]
+    pub fn meet_voters(&self, voters: &[crate::Voter], quorum_bytes: Option<u64>) {
+        self.database.shared.change_room(|writer| {
+            let own = writer.usage();
+            writer.room.meet(voters, quorum_bytes, own);
+        });
+    }
+
+    /// The error for a commit at a node to which the system gives no more memory.
+    #[doc(hidden)]
+    pub fn out_of_memory(&self) -> crate::CommitError {
+        let writer = self.database.shared.writer.lock();
+        let used_bytes = writer.root().used_bytes;
+        let allowed_bytes = writer.allowed_bytes().max(used_bytes);
+        crate::Refusal::by_system(used_bytes, 0, allowed_bytes).into_commit_error()
     }
 
     /// The database that this applier changes.

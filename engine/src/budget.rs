@@ -2,7 +2,7 @@
 //!
 //! | share of the memory | use |
 //! | --- | --- |
-//! | a third | records (65 % of a segment of one half; see `room`) |
+//! | a third | records (two thirds of a segment of one half; see `room`) |
 //! | a third | one more copy of them: old versions, or an image on its way here |
 //! | a sixteenth each | the history, the kept log, and the queues to peers, guests and the disk |
 //! | an eighth, more while the records leave room | the log behind an image that is being sent |
@@ -92,6 +92,11 @@ impl MemoryBudget {
     /// The most that records and their old versions should take together.
     pub(crate) fn versions_bytes(self) -> u64 {
         self.memory_bytes / 3 * 2
+    }
+
+    /// The same while checkpoints, backups or state transfers keep old versions.
+    pub(crate) fn background_bytes(self) -> u64 {
+        self.memory_bytes / 4 * 3
     }
 
     /// The most that the history takes for its newest transactions, if they are very large.

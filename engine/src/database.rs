@@ -22,7 +22,7 @@ use crate::open_writers::{OpenWriter, OpenWriters};
 use crate::pending::Pending;
 use crate::room::Room;
 use crate::statistics::Counters;
-use crate::store::{self, HeldSnapshot, REPLICATED, RecordId, Root};
+use crate::store::{self, HeldSnapshot, REPLICATED, Root, Unhashed};
 use crate::tasks::Pool;
 use crate::transact;
 use crate::workers::Attached;
@@ -63,15 +63,18 @@ pub(crate) struct Shared {
     pub(crate) fork_depth: Option<u32>,
     /// The log index of the newest published version.
     pub(crate) visible: AtomicU64,
-    pub(crate) writer: Mutex<Writer>,
+    /// The thread of `upkeep` shares only this, so it keeps no database open.
+    pub(crate) writer: Arc<Mutex<Writer>>,
     /// Changed under the writer's lock.
     is_crowded: Crowded,
     pub(crate) lease: Lease,
     /// Set if the program's transactions need more than the data that is here.
     pub(crate) gate: OnceLock<Arc<dyn BeginGate>>,
-    /// The large records that are missing from the digest in the newest version's root. Locked
-    /// after the writer, and held while a version that changes the list is published.
-    unhashed: Mutex<Vec<RecordId>>,
+    /// The terms that are missing from the digest in the newest version's root. Locked after the
+    /// writer, and held while a version that changes the list is published.
+    unhashed: Mutex<Unhashed>,
+    /// The memory of the images that are being built.
+    pub(crate) loading_bytes: Arc<AtomicU64>,
     pub(crate) commit_path: Option<Arc<dyn CommitPath>>,
     pub(crate) key_points: KeyPoints,
     /// None in a cluster, where transactions of other nodes need the history too.
@@ -271,6 +274,8 @@ impl Database {
         let mut writer = self.shared.writer.lock();
         let workers = writer.workers();
         let memory = writer.memory();
+        self.shared.start_upkeep(&mut writer);
+        let resident_bytes = writer.resident_bytes();
         let oldest = writer.oldest_snapshot();
         let allowed = (writer.allowed_bytes(), writer.room.allowed_local_bytes());
         let feed = (writer.feed.subscribers(), writer.feed.lags());
@@ -281,6 +286,8 @@ impl Database {
             counters.statistics(dictionary, allowed, &version, (memory, oldest), feed);
         drop(version);
         statistics.workers = workers;
+        statistics.resident_bytes =
+            resident_bytes + self.shared.loading_bytes.load(Ordering::Relaxed);
         (statistics.expired, statistics.expiry_lag_ms) = self.shared.expiry_figures();
         statistics
     }
@@ -357,9 +364,10 @@ impl Shared {
             visible: AtomicU64::new(0),
             lease: Lease::new(writer.board()),
             gate: OnceLock::new(),
-            writer: Mutex::new(writer),
+            writer: Arc::new(Mutex::new(writer)),
             is_crowded: Crowded::default(),
             unhashed: Mutex::default(),
+            loading_bytes: Arc::default(),
             dictionaries: Arc::new(Dictionaries::new(dictionary)),
             attached: None,
             fork_depth: params.is_shared.then(quorate_forks::depth),
@@ -392,6 +400,7 @@ impl Shared {
     pub(crate) fn change_room<R>(&self, change: impl FnOnce(&mut Writer) -> R) -> R {
         let mut writer = self.writer.lock();
         let result = change(&mut writer);
+        writer.follow_room();
         self.reserved_bytes.store(writer.room.reserved_bytes(), Ordering::Relaxed);
         self.largest_segment_bytes.store(writer.room.largest_bytes(), Ordering::Relaxed);
         result
@@ -412,15 +421,16 @@ impl Shared {
     /// Publishes the working state of `writer`, which is this database's writer.
     pub(crate) fn publish(&self, writer: &mut Writer) {
         let index = match writer.large.take_news() {
-            Some(records) => {
+            Some(news) => {
                 let mut unhashed = self.unhashed.lock();
-                *unhashed = records;
+                *unhashed = news;
                 writer.publish()
             }
             None => writer.publish(),
         };
         self.dictionaries.show(writer.root().dictionary);
         self.limit_readers(writer);
+        self.start_upkeep(writer);
         debug_assert!(index.0 >= self.visible.load(Ordering::Relaxed), "back to log index {index}");
         self.visible.store(index.0, Ordering::Release);
         if writer.feed.dictionary().has_expiry() {
@@ -463,6 +473,14 @@ impl Shared {
             result = work.take().map(|work| work(&mut self.writer.lock()));
         });
         result.expect("the commit path does the work once")
+    }
+
+    /// Lets a thread free the memory that commits would take long to. `writer` is this database's.
+    #[inline(always)]
+    pub(crate) fn start_upkeep(&self, writer: &mut Writer) {
+        if writer.has_upkeep() {
+            writer.upkeep.start(&self.writer);
+        }
     }
 
     /// Ends the oldest readers if they keep too much memory. True if the database stays crowded.
@@ -559,12 +577,10 @@ impl Shared {
             return (version, root);
         }
         let unhashed = self.unhashed.lock();
-        let (version, records) = (self.newest(), unhashed.clone());
+        let (version, terms) = (self.newest(), unhashed.clone());
         drop(unhashed);
-        let digests =
-            records.into_iter().map(|one| store::digest_of(one, version.reader(REPLICATED)));
-        let root =
-            Root { digest: digests.fold(version.meta.digest, u128::wrapping_add), ..version.meta };
+        let digest = version.meta.digest.wrapping_add(terms.digest(version.reader(REPLICATED)));
+        let root = Root { digest, ..version.meta };
         (version, root)
     }
 

@@ -600,13 +600,21 @@ fn no_memory(used: u64, needed: u64, allowed: u64, wording: Wording) -> Message 
             .advise(format!("End long-running transactions, delete records, or {raise}"));
     }
     if used.saturating_add(needed) <= allowed {
+        if needed == 0 {
+            let cause = format!(
+                "this node is out of memory: the operating system refused more memory ({used} of \
+                 {allowed} allowed bytes are used)"
+            );
+            return Message::new(cause)
+                .advise("Raise its process's limits (ulimit), or write at another node");
+        }
         let cause = format!(
             "the operating system refused more memory ({used} of {allowed} allowed bytes are used, \
              {needed} more are needed)"
         );
         return Message::new(cause).advise(
-            "Free memory on this machine, raise the process's limits (ulimit, \
-             vm.overcommit_memory), or delete records in small batches",
+            "Free memory or raise the process's limits (ulimit, cgroup, vm.overcommit_memory), in \
+             a cluster on a majority of the nodes, or delete records in small batches",
         );
     }
     let step = if needed > allowed { "Store less" } else { "Delete records" };

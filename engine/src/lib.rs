@@ -61,6 +61,7 @@ mod store;
 mod tasks;
 mod transact;
 mod transaction;
+mod upkeep;
 mod workers;
 mod write_set;
 mod writer;
@@ -103,6 +104,8 @@ pub use quorate_store::refuse_memory;
 pub use reserve::{Remedy, RemedyRule, Written};
 pub use ring::Ring;
 #[doc(hidden)]
+pub use room::{MemoryReport, Voter};
+#[doc(hidden)]
 pub use schema_change::{GapCount, classes_to_read};
 pub use statistics::{ClassStatistics, Counted, IndexStatistics, Statistics};
 pub use tasks::wake_task;
@@ -116,3 +119,5 @@ pub use workers::{
     Attachment, Checked, Handover, Life, NamedCommit, Owner, WorkerInfo, Workers, memory_layout,
 };
 pub use write_set::{Effect, MAX_WRITE_SET_BYTES, Submission, WriteSet, effort_us};
+#[doc(hidden)]
+pub use writer::Pressure;

@@ -88,6 +88,8 @@ impl DatabaseParams {
     /// Lets the database grow until it has half of the memory of the machine or container, or
     /// 32 GiB, instead of to a size that the application sets.
     ///
+    /// Records of any size may then fill a third of the memory, up to 20.8 GiB by the formula.
+    ///
     /// The databases of a process that use this share that half, and each gets at least 128 MiB. In
     /// a cluster they admit as much data as the smallest node can hold. Python's `open` does this
     /// by default.

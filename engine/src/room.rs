@@ -12,6 +12,13 @@
 //! There are two limits. A formula that is equal on all nodes bounds the records. The memory that
 //! this node really uses, with old versions, bounds the certifier's admissions. A write set in the
 //! log is applied beyond both; the oldest readers end instead (`writer::readers`).
+//!
+//! The formula charges small records several times what they take. So the default limit *stretches*:
+//! it allows as many bytes by the formula as would really fill a third of the RAM, if all records
+//! were like the present ones. That is only an opinion of the node that admits a commit.
+//!
+//! Hard limits, such as `ulimit -d`, are apart from all this. Each node says how much it could
+//! still hold under its own, and the leader admits what a quorum can.
 
 use crate::reserve::reserve_bytes;
 use crate::{DatabaseParams, MemoryBudget};
@@ -35,14 +42,55 @@ const FEWEST_BYTES: u64 = 64 << 20;
 /// Databases that are opened later need addresses, and so does the rest of the program.
 const LEFT_TO_OTHERS: u64 = 8;
 
+/// Less data than this says little about the size of its records.
+const TELLING_BYTES: u64 = 16 << 20;
+
+/// The size of the replicated classes: by the formula, and in real memory without old versions.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Usage {
+    pub(crate) used_bytes: u64,
+    pub(crate) live_bytes: u64,
+}
+
+/// What a node tells the others about its memory.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct MemoryReport {
+    /// The size of its replicated classes by the formula.
+    pub used_bytes: u64,
+    /// The memory that they really take there.
+    pub live_bytes: u64,
+    /// It has the default limit.
+    pub is_default: bool,
+    /// The highest `used_bytes` that it can hold under its hard limits; none without any.
+    pub capacity_bytes: Option<u64>,
+}
+
+/// Another node with a vote.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Voter {
+    /// Its memory limit.
+    pub segment_bytes: u64,
+    /// None from a release before 0.4.
+    pub report: Option<MemoryReport>,
+}
+
+/// The limits of another node.
+#[derive(Clone, Copy, Debug)]
+struct Peer {
+    allowed_bytes: u64,
+    segment_bytes: u64,
+}
+
 /// The memory limits of one database.
 #[derive(Clone, Debug)]
 pub(crate) struct Room {
     segment_bytes: u64,
     /// How much all databases of the process may take; none if the program gave this one a size.
     shared_bytes: Option<u64>,
-    /// The sizes of the other nodes' segments.
-    peers: Vec<u64>,
+    /// In ascending order of the bytes that they allow.
+    peers: Vec<Peer>,
+    /// The most that a quorum can hold under its hard limits, by the formula.
+    quorum_bytes: Option<u64>,
     /// The addresses that each region may move to, so that the segment can grow.
     growth_bytes: u64,
     /// The most addresses that the process may use, if it has a limit.
@@ -72,6 +120,7 @@ impl Room {
             segment_bytes,
             shared_bytes: None,
             peers: Vec::new(),
+            quorum_bytes: None,
             growth_bytes: 0,
             address_limit_bytes: quorate_store::address_limit_bytes(),
             budget: MemoryBudget::of_machine(),
@@ -117,7 +166,7 @@ impl Room {
 
     /// The largest segment of any node that may lead, as far as this one knows.
     pub(crate) fn largest_bytes(&self) -> u64 {
-        self.peers.last().map_or(0, |peer| *peer).max(self.segment_bytes)
+        self.peers.iter().map(|peer| peer.segment_bytes).fold(self.segment_bytes, u64::max)
     }
 
     /// See [`Database::grow_segment`](crate::Database::grow_segment). Replicated classes use
@@ -139,32 +188,89 @@ impl Room {
         Ok(wanted_bytes)
     }
 
-    /// Sets the maximum sizes of the other nodes' segments.
-    pub(crate) fn meet(&mut self, mut peers: Vec<u64>) {
-        peers.sort_unstable();
-        self.peers = peers;
+    /// Sets the other nodes, and the most that a quorum can hold under its hard limits.
+    pub(crate) fn meet(&mut self, voters: &[Voter], quorum_bytes: Option<u64>, own: Usage) {
+        let peer = |&Voter { segment_bytes, report }: &Voter| {
+            let usage = match report.filter(|report| report.is_default) {
+                // A node that has little of the data yet will store it as this one does.
+                Some(report) if report.live_bytes < TELLING_BYTES => own,
+                Some(MemoryReport { used_bytes, live_bytes, .. }) => {
+                    Usage { used_bytes, live_bytes }
+                }
+                None => Usage::default(),
+            };
+            Peer { allowed_bytes: stretched(segment_bytes.max(LEAST_BYTES), usage), segment_bytes }
+        };
+        self.peers = voters.iter().map(peer).collect();
+        self.peers.sort_unstable_by_key(|peer| peer.allowed_bytes);
+        self.quorum_bytes = quorum_bytes;
     }
 
-    /// How large the segment may become if no node is to get more than it can hold.
+    /// The report of this node, if its hard limits leave `room_bytes` of real memory.
+    pub(crate) fn report(&self, usage: Usage, room_bytes: Option<u64>) -> MemoryReport {
+        let Usage { used_bytes, live_bytes } = usage;
+        // No record takes over an eighth more than it is charged.
+        let capacity_bytes = room_bytes.map(|room| used_bytes + room / 9 * 8);
+        MemoryReport {
+            used_bytes,
+            live_bytes,
+            is_default: self.shared_bytes.is_some(),
+            capacity_bytes,
+        }
+    }
+
+    #[inline]
+    pub(crate) fn quorum_bytes(&self) -> Option<u64> {
+        self.quorum_bytes
+    }
+
+    pub(crate) fn budget(&self) -> MemoryBudget {
+        self.budget
+    }
+
+    /// The node that allows the least, if this one has the default limit.
     ///
     /// A node that is already too small for the data, even with its reserve, does not count:
     /// refusing all writes would not help it.
-    fn common_bytes(&self, used_bytes: u64) -> u64 {
-        debug_assert!(self.peers.is_sorted(), "the smallest of {:?} must come first", self.peers);
-        if self.shared_bytes.is_none() {
-            return self.segment_bytes;
-        }
-        let peers = self.peers.iter().map(|peer| LEAST_BYTES.max(*peer));
-        let holds_all = |peer: &u64| {
-            let allowed_bytes = replicated_part(*peer);
-            allowed_bytes + reserve_bytes(allowed_bytes) >= used_bytes
+    #[inline]
+    fn smallest_peer(&self, used_bytes: u64) -> Option<&Peer> {
+        let holds_all = |it: &&Peer| {
+            it.allowed_bytes.saturating_add(reserve_bytes(it.allowed_bytes)) >= used_bytes
         };
-        peers.into_iter().find(holds_all).map_or(self.segment_bytes, |p| p.min(self.segment_bytes))
+        self.shared_bytes.and_then(|_| self.peers.iter().find(holds_all))
     }
 
-    /// How much replicated classes may use: 65 % of the segment. `used_bytes` is their current use.
-    pub(crate) fn allowed_bytes(&self, used_bytes: u64) -> u64 {
-        replicated_part(self.common_bytes(used_bytes))
+    /// How large the segment may become if no node is to get more than it can hold.
+    #[inline]
+    fn common_bytes(&self, used_bytes: u64) -> u64 {
+        let of_peer = |peer: &Peer| peer.segment_bytes.max(LEAST_BYTES).min(self.segment_bytes);
+        self.smallest_peer(used_bytes).map_or(self.segment_bytes, of_peer)
+    }
+
+    /// How much replicated classes may use: 65 % of the segment, or more if the limit stretches.
+    /// `used_bytes` is their current use, and `usage` gives the same with their real memory.
+    #[inline(always)]
+    pub(crate) fn allowed_bytes(&self, used_bytes: u64, usage: impl FnOnce() -> Usage) -> u64 {
+        if self.shared_bytes.is_none() {
+            return replicated_part(self.segment_bytes);
+        }
+        let own_bytes = stretched(self.segment_bytes, usage());
+        self.smallest_peer(used_bytes).map_or(own_bytes, |peer| peer.allowed_bytes.min(own_bytes))
+    }
+
+    /// True if only a stretched limit allows this much.
+    pub(crate) fn is_stretched(&self, used_bytes: u64) -> bool {
+        self.shared_bytes.is_some() && used_bytes > replicated_part(self.common_bytes(used_bytes))
+    }
+
+    /// How much replicated classes may use after a schema change. A new field really takes all
+    /// that it is charged, so the growth is not stretched. `part` takes a share of each limit.
+    pub(crate) fn convertible_bytes(&self, usage: Usage, part: fn(u64) -> u64) -> u64 {
+        let Usage { used_bytes, live_bytes } = usage;
+        let segment_bytes = self.common_bytes(used_bytes);
+        let grown_bytes = used_bytes + part(real_part(segment_bytes)).saturating_sub(live_bytes);
+        let allowed_bytes = part(self.allowed_bytes(used_bytes, || usage));
+        allowed_bytes.min(grown_bytes.max(part(replicated_part(segment_bytes))))
     }
 
     /// How much local classes may use: 10 % of the segment.
@@ -234,6 +340,24 @@ fn limited(usual: u64, segment_bytes: u64, address_limit_bytes: Option<u64>) -> 
     address_limit_bytes.map_or(usual, limited).max(FEWEST_BYTES)
 }
 
+/// What a default limit of this size allows by the formula, for records like those of `usage`.
+#[inline]
+fn stretched(segment_bytes: u64, Usage { used_bytes, live_bytes }: Usage) -> u64 {
+    let least_bytes = replicated_part(segment_bytes);
+    if live_bytes < TELLING_BYTES {
+        return least_bytes;
+    }
+    let charged_per_byte = used_bytes as f64 / live_bytes as f64;
+    let bytes = (real_part(segment_bytes) as f64 * charged_per_byte) as u64;
+    // Any data must fit under the highest limit that can be set, as the command's tools do.
+    bytes.min(replicated_part(MOST_BYTES)).max(least_bytes)
+}
+
+/// The real memory that replicated classes may take of a default limit: a third of the RAM.
+fn real_part(segment_bytes: u64) -> u64 {
+    segment_bytes / 3 * 2
+}
+
 pub(crate) fn replicated_part(segment_bytes: u64) -> u64 {
     segment_bytes / 100 * 65
 }
@@ -251,6 +375,48 @@ mod tests {
 
     fn share(bytes: u64) -> Room {
         Room::of_share(bytes, |_| true)
+    }
+
+    fn allowed(room: &Room, used_bytes: u64) -> u64 {
+        room.allowed_bytes(used_bytes, Usage::default)
+    }
+
+    /// Meets nodes of an earlier release.
+    fn meet(room: &mut Room, sizes: &[u64]) {
+        let voter = |size: &u64| Voter { segment_bytes: *size, report: None };
+        room.meet(&Vec::from_iter(sizes.iter().map(voter)), None, Usage::default());
+    }
+
+    #[test]
+    fn only_the_default_limit_stretches_and_never_shrinks() {
+        let small = Usage { used_bytes: 300 * MIB, live_bytes: 100 * MIB };
+        let large = Usage { used_bytes: 100 * MIB, live_bytes: 110 * MIB };
+        let of = |room: &Room, usage: Usage| room.allowed_bytes(usage.used_bytes, || usage);
+        let room = share(3 * GIB);
+        assert_eq!(of(&room, small), 6 * GIB);
+        assert_eq!(of(&room, large), replicated_part(3 * GIB));
+        assert_eq!(of(&share(16 * GIB), small), replicated_part(MOST_BYTES));
+        assert_eq!(room.convertible_bytes(small, |all| all), 2 * GIB + 200 * MIB);
+        let given = Room::new(&DatabaseParams::default().with_segment_size_bytes(GIB));
+        assert_eq!(of(&given, small), replicated_part(GIB));
+        assert_eq!(given.convertible_bytes(small, |all| all), replicated_part(GIB));
+    }
+
+    #[test]
+    fn a_cluster_stretches_as_far_as_each_voter_does() {
+        let own = Usage { used_bytes: 300 * MIB, live_bytes: 100 * MIB };
+        let beside = |report| {
+            let mut room = share(3 * GIB);
+            room.meet(&[Voter { segment_bytes: 3 * GIB, report }], None, own);
+            room.allowed_bytes(own.used_bytes, || own)
+        };
+        let report = share(3 * GIB).report(own, None);
+        assert_eq!(beside(Some(report)), 6 * GIB);
+        assert_eq!(beside(Some(MemoryReport { live_bytes: 150 * MIB, ..report })), 4 * GIB);
+        assert_eq!(beside(Some(MemoryReport { used_bytes: 0, live_bytes: 0, ..report })), 6 * GIB);
+        for report in [None, Some(MemoryReport { is_default: false, ..report })] {
+            assert_eq!(beside(report), replicated_part(3 * GIB));
+        }
     }
 
     #[test]
@@ -297,23 +463,23 @@ mod tests {
         assert_eq!(room.grow(|now| now + MIB, 0), Ok(2 * MIB));
         assert_eq!(room.grow(|_| MIB, 0), Ok(2 * MIB));
         assert_eq!(room.grow(|now| now + 31 * MIB, 0), Err(30 * MIB));
-        assert_eq!(room.allowed_bytes(0), replicated_part(2 * MIB));
+        assert_eq!(allowed(&room, 0), replicated_part(2 * MIB));
         assert_eq!(room.grow(|now| now + 1000, 6_500_000), Ok(10_001_000));
     }
 
     #[test]
     fn the_smallest_node_limits_the_data() {
         let mut room = share(8 * GIB);
-        room.meet(vec![16 * GIB, 2 * GIB, 4 * GIB]);
-        assert_eq!(room.allowed_bytes(0), replicated_part(2 * GIB));
-        assert_eq!(room.allowed_bytes(replicated_part(2 * GIB) + MIB), replicated_part(2 * GIB));
+        meet(&mut room, &[16 * GIB, 2 * GIB, 4 * GIB]);
+        assert_eq!(allowed(&room, 0), replicated_part(2 * GIB));
+        assert_eq!(allowed(&room, replicated_part(2 * GIB) + MIB), replicated_part(2 * GIB));
         // The smallest node cannot hold this much, so it must have joined later, and is ignored.
-        assert_eq!(room.allowed_bytes(2 * GIB), replicated_part(4 * GIB));
-        assert_eq!(room.allowed_bytes(4 * GIB), replicated_part(8 * GIB));
-        room.meet(vec![MIB]);
-        assert_eq!(room.allowed_bytes(0), replicated_part(LEAST_BYTES));
+        assert_eq!(allowed(&room, 2 * GIB), replicated_part(4 * GIB));
+        assert_eq!(allowed(&room, 4 * GIB), replicated_part(8 * GIB));
+        meet(&mut room, &[MIB]);
+        assert_eq!(allowed(&room, 0), replicated_part(LEAST_BYTES));
         let mut given = Room::new(&DatabaseParams::default().with_segment_size_bytes(GIB));
-        given.meet(vec![MIB]);
-        assert_eq!(given.allowed_bytes(0), replicated_part(GIB));
+        meet(&mut given, &[MIB]);
+        assert_eq!(allowed(&given, 0), replicated_part(GIB));
     }
 }

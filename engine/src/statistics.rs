@@ -19,7 +19,8 @@ pub struct Statistics {
     pub visible_index: Index,
     /// The bytes that replicated classes use.
     pub used_bytes: u64,
-    /// How much they may use now, in bytes: 65 % of the memory limit.
+    /// How much they may use now, in bytes: 65 % of the memory limit. With the default limit it
+    /// rises as far as records like the present ones fit into a third of the RAM.
     pub allowed_bytes: u64,
     /// The bytes that local classes use.
     pub used_local_bytes: u64,
@@ -33,8 +34,12 @@ pub struct Statistics {
     pub memory_bytes: u64,
     /// The part of that memory that is kept only for transactions on older versions.
     pub retired_bytes: u64,
-    /// The peak of that memory since the database was opened: about the most that was ever taken
-    /// from the system.
+    /// All memory that the database holds for its data, in bytes: `memory_bytes`, free space that
+    /// was not given back, and the second copy during a schema change or a state transfer. Open
+    /// transactions, the history and the log come on top.
+    pub resident_bytes: u64,
+    /// The peak of `memory_bytes` since the database was opened: about the most that was ever
+    /// taken from the system.
     pub touched_bytes: u64,
     /// Transactions of this process that wrote and committed since it opened the database. A commit
     /// counts only if a caller waited for its outcome. Calls of procedures count here and in the
@@ -171,7 +176,8 @@ impl Counters {
             oldest_snapshot,
             workers: Vec::new(),
             memory_bytes: memory.used_bytes,
-            retired_bytes: memory.retired_bytes,
+            retired_bytes: memory.retired_bytes.min(memory.used_bytes),
+            resident_bytes: 0,
             touched_bytes: memory.touched_bytes,
             commits: self.commits.load(Ordering::Relaxed),
             conflicts: self.conflicts.load(Ordering::Relaxed),

@@ -107,6 +107,7 @@ const UNSAFE: &[&str] = &[
     "engine/store/src/segment.rs",
     "engine/store/src/space.rs",
     "engine/store/src/space/addresses.rs",
+    "engine/store/src/space/trimming.rs",
     "engine/store/src/tree/mod.rs",
     "engine/store/src/trie.rs",
     "engine/store/src/version/sharing/layout.rs",

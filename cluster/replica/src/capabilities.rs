@@ -136,6 +136,7 @@ pub const READS_TENTATIVE_CLAIMS: u64 = 1 << 62;
 /// - As a node, the application serves guests without [`READS_KEY_SUFFIXES`] under any index.
 /// - It reads strict schema changes (`Dictionary::is_strict`) in the log.
 /// - As a leader it gives receipts for requests, and as a member it reports how slow it is.
+/// - It reads the reports of other nodes about their memory.
 /// - It makes inquiries of absent nodes, and reads that a node is starting.
 pub const LEVEL_0_4: u64 = 1 << 33;
 

@@ -198,6 +198,7 @@ impl Runtime {
         self.report_progress();
         self.note_long_messages();
         self.look_at_slowness();
+        self.report_memory();
         self.checkups.note_certificates(self.own, self.certificates());
         self.note_arbiters_certificate();
         self.look_at_own_certificate();
@@ -222,7 +223,7 @@ impl Runtime {
         }
         for node in &self.connected {
             let has_older_guest = has_older && transport.reads(*node) & READS_KEY_SUFFIXES != 0;
-            let question = Checkup { asked_us, answer: None, has_older_guest };
+            let question = Checkup { asked_us, answer: None, has_older_guest, memory: None };
             if transport.send_checkup(*node, &question) {
                 checkups.nodes.entry(*node).or_default().silent_since.get_or_insert(now);
             }
@@ -252,11 +253,14 @@ impl Runtime {
     }
 
     pub(super) fn hear_checkup(&mut self, node: NodeId, checkup: Checkup) {
-        let Checkup { asked_us, answer, has_older_guest } = checkup;
+        let Checkup { asked_us, answer, has_older_guest, memory } = checkup;
+        if let Some(report) = memory {
+            return self.hear_memory(node, report);
+        }
         let Some(health) = answer else {
             self.checkups.nodes.entry(node).or_default().has_older_guest = has_older_guest;
             let answer = Some(Box::new(self.health(&self.replica.status())));
-            let answer = Checkup { asked_us, answer, has_older_guest: false };
+            let answer = Checkup { asked_us, answer, has_older_guest: false, memory: None };
             self.transport().send_checkup(node, &answer);
             return;
         };

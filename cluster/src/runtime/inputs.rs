@@ -33,6 +33,7 @@ impl Runtime {
                     self.checkups.link_went(peer.node, now);
                     self.relink_locks(peer.node);
                     self.ask(now);
+                    self.compare_memory();
                     have_links_changed = true;
                     Input::PeerDown { peer }
                 }
@@ -112,6 +113,7 @@ impl Runtime {
         self.checkups.link_came(peer.node, now);
         self.relink_locks(peer.node);
         self.ask(now);
+        self.report_memory();
         self.compare_memory();
         let transport = self.transport();
         let reads = transport.is_up(peer.node).then(|| transport.reads(peer.node));

@@ -393,9 +393,10 @@ impl Keeping {
     }
 
     fn begin_checkpoint(&mut self, checkpoint: Checkpoint) -> Result<(), LogError> {
+        let pressure = checkpoint.pressure.clone();
         let Some(writer) = self.storage.checkpoint_writer(checkpoint)? else { return Ok(()) };
         self.pace = Pace::default();
-        let mut rests = self.pace.rests();
+        let mut rests = self.pace.rests(pressure);
         // The writer is sent once the thread runs: otherwise a failed spawn would drop it.
         let (give, given) = mpsc::sync_channel::<CheckpointWriter>(1);
         let write = move || {

@@ -147,6 +147,7 @@ pub(crate) struct Runtime {
     /// The role, members and images that were traced last.
     status_log: StatusLog,
     checkups: Checkups,
+    memories: memory::Memories,
     /// When the commits that wait for room are looked at next.
     queue_due_at: Ticks,
     /// Calls that asked for the end, and whether for an orderly one.
@@ -270,6 +271,7 @@ impl Runtime {
         let answers = self.carry_out();
         self.status_log.log_changes(self.own, &self.replica);
         self.check_up(now);
+        self.watch_memory();
         if now >= self.queue_due_at && self.shared.has_queue() {
             self.queue_due_at = now + QUEUE_TICK_MS;
             self.shared.refuse_expired();

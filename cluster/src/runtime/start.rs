@@ -181,6 +181,7 @@ impl Runtime {
             waited_ms: 0,
             status_log: StatusLog::default(),
             checkups: Checkups::new(params),
+            memories: super::memory::Memories::default(),
             queue_due_at: 0,
             ends: Vec::new(),
             connected: BTreeSet::new(),

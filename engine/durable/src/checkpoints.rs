@@ -98,7 +98,7 @@ impl Checkpoints {
         let older = usize::from(self.idle[1].index < self.idle[0].index);
         let (index, image) = (applier.applied(), applier.image_stream());
         self.pace = Pace::default();
-        let rests = self.pace.rests();
+        let rests = self.pace.rests(image.pressure());
         // Send the checkpoint only once the thread runs: a failed spawn would drop it.
         let (give, given) = mpsc::sync_channel::<Checkpoint>(1);
         let write = move || {

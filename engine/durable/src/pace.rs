@@ -7,6 +7,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use quorate_engine::{MemoryBudget, Pressure};
 use quorate_forks::locks::{Condvar, Mutex};
 
 /// At first the writer rests this many times as long as it works. Three nodes that write
@@ -45,11 +46,12 @@ impl Pace {
     }
 
     /// Returns a function to call before writing each piece; it blocks for the length of the rest.
-    pub fn rests(&self) -> impl FnMut() + use<> {
+    /// `pressure` is that of the image.
+    pub fn rests(&self, pressure: Pressure) -> impl FnMut() + use<> {
         let (shared, mut since) = (Arc::clone(&self.0), Instant::now());
         move || {
             // Old versions pile up for as long as the checkpoint takes.
-            let is_urgent = quorate_engine::MemoryBudget::of_machine().is_short();
+            let is_urgent = pressure.is_high() || MemoryBudget::of_machine().is_short();
             let worked = if is_urgent { Duration::ZERO } else { since.elapsed() };
             let start = Instant::now();
             let mut rest = shared.rest.lock();

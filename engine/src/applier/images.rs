@@ -80,8 +80,18 @@ impl Applier {
     /// If `index` is not greater than the log index of `old`.
     pub fn evolve(&self, old: &ImageStream, index: Index) -> Result<ImageBuilder, EvolveError> {
         // As for a commit, only growth is refused: a drop must work when the segment is full.
-        let allowed_bytes = self.allowed_bytes().max(old.used_bytes());
+        let usage = old.usage();
+        let allowed_bytes =
+            self.database.shared.writer.lock().room.convertible_bytes(usage, |all| all);
+        let allowed_bytes = allowed_bytes.max(usage.used_bytes);
         image::evolve(&self.database.shared, old, self.dictionary(), allowed_bytes, index)
+    }
+
+    /// [`Applier::allowed_bytes`] for records like those that a builder has so far.
+    #[doc(hidden)]
+    pub fn allowed_bytes_for(&self, builder: &ImageBuilder) -> u64 {
+        let usage = builder.usage();
+        self.database.shared.writer.lock().room.allowed_bytes(usage.used_bytes, || usage)
     }
 
     /// [`Applier::install_built`] for a whole image. Takes time linear in the data.

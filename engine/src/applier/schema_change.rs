@@ -166,7 +166,9 @@ impl Applier {
     /// Drops the result of [`Applier::prepare_schema_change`], and ends a call of it that is under
     /// way.
     pub fn abandon_schema_change(&self) {
-        self.database.shared.writer.lock().abandon_schema_change();
+        let mut writer = self.database.shared.writer.lock();
+        writer.abandon_schema_change();
+        self.database.shared.start_upkeep(&mut writer);
     }
 
     /// True if [`Applier::switch_schema`] to `dictionary` would now take no time in proportion to
@@ -220,11 +222,16 @@ impl Applier {
             let (began, now) = (clock::now(), (writer.root().index, writer.root().local_index));
             match seen.replace(now) {
                 None if plan.from != self.dictionary_digest() => break,
-                None => writer.begin_schema_change(plan),
+                None => {
+                    writer.expect_room_to_convert(plan, limited)?;
+                    writer.begin_schema_change(plan);
+                }
                 Some(before) if before != now => pauses = PAUSES_AFTER_COMMIT,
                 Some(_) => {}
             }
-            if !writer.prepare_more(plan, weight, limited)? {
+            let has_more = writer.prepare_more(plan, weight, limited);
+            self.database.shared.start_upkeep(&mut writer);
+            if !has_more? {
                 break;
             }
             MutexGuard::unlock_fair(writer);

@@ -103,11 +103,26 @@ pub(crate) struct RangeRead {
     pub(crate) high: KeyPrefix,
 }
 
+impl RangeRead {
+    /// Widens this range by another one that touches it. False if that one is apart.
+    #[inline]
+    fn absorb(&mut self, other: &RangeRead) -> bool {
+        let touches = self.index == other.index && other.low <= self.high && self.low <= other.high;
+        if touches {
+            self.low = self.low.min(other.low);
+            self.high = self.high.max(other.high);
+        }
+        touches
+    }
+}
+
 /// The reads of a serializable transaction; empty for snapshot isolation.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReadSet {
     pub(crate) points: Vec<u64>,
     pub(crate) ranges: Vec<RangeRead>,
+    /// The lists had no memory to grow, and lack some reads. So any later commit is a conflict.
+    pub(crate) is_everything: bool,
 }
 
 /// The shortest encoding of one range, in bytes.
@@ -116,9 +131,14 @@ const RANGE_BYTES: usize = 4 + 16 + 16;
 const FIRST_POINTS: usize = 16;
 /// From so many points or ranges on, a read set looks for repetitions before it grows.
 const LARGE_READS: usize = 1 << 16;
+/// The encoding of `is_everything`. It ends before it starts, so a release before 0.4 refuses the
+/// transaction, rather than certify it without its reads.
+const EVERYTHING: RangeRead =
+    RangeRead { index: IndexId(u32::MAX), low: [0xFF; 16], high: [0; 16] };
 
 impl ReadSet {
-    pub(crate) const NONE: ReadSet = ReadSet { points: Vec::new(), ranges: Vec::new() };
+    pub(crate) const NONE: ReadSet =
+        ReadSet { points: Vec::new(), ranges: Vec::new(), is_everything: false };
 
     /// True if nothing was read.
     pub fn is_empty(&self) -> bool {
@@ -127,7 +147,11 @@ impl ReadSet {
 
     /// The size of its encoding, in bytes.
     pub fn encoded_bytes(&self) -> usize {
-        8 + 8 * self.points.len() + RANGE_BYTES * self.ranges.len()
+        8 + 8 * self.points.len() + RANGE_BYTES * self.encoded_ranges()
+    }
+
+    fn encoded_ranges(&self) -> usize {
+        self.ranges.len() + usize::from(self.is_everything)
     }
 
     pub(crate) fn point(&mut self, point: u64) {
@@ -147,6 +171,10 @@ impl ReadSet {
     #[inline]
     pub(crate) fn add_ages(&mut self, found: &Ages) {
         if !self.is_empty() {
+            // Doubling a large list for these few could abort the process.
+            if self.points.len() >= LARGE_READS {
+                self.make_room_for(found.points().len() + 1, 0);
+            }
             found.points().iter().for_each(|age| self.points.push(*age));
             self.points.push(HAS_AGES);
         }
@@ -158,8 +186,34 @@ impl ReadSet {
     fn make_room(&mut self) {
         self.normalise();
         // Doubling keeps the time of the sorts in proportion to the reads.
-        self.points.reserve(self.points.len());
-        self.ranges.reserve(self.ranges.len());
+        self.make_room_for(self.points.len(), self.ranges.len());
+    }
+
+    /// Reserves memory for more points and ranges, or gives the reads up.
+    #[cold]
+    fn make_room_for(&mut self, points: usize, ranges: usize) {
+        let has_room = !self.is_everything
+            && self.points.try_reserve_exact(points).is_ok()
+            && self.ranges.try_reserve_exact(ranges).is_ok()
+            && heap_has(0);
+        if !has_room {
+            self.give_up();
+        }
+    }
+
+    #[cold]
+    fn give_up(&mut self) {
+        *self = ReadSet { points: vec![HAS_AGES], is_everything: true, ..ReadSet::NONE };
+    }
+
+    /// Gives the reads up if their copies on the way to the certifier may not fit.
+    #[inline]
+    pub(crate) fn prepare_to_travel(&mut self) {
+        const COPIES: usize = 3;
+        let is_large = self.points.len() + self.ranges.len() >= LARGE_READS;
+        if is_large && !heap_has(COPIES * self.encoded_bytes()) {
+            self.give_up();
+        }
     }
 
     /// Adds the keys from `low`, itself included, up to `high`.
@@ -178,21 +232,11 @@ impl ReadSet {
         if self.ranges.len() == self.ranges.capacity() && self.ranges.len() >= LARGE_READS {
             self.make_room();
         }
-        self.append_range(index, low, high);
-    }
-
-    fn append_range(&mut self, index: IndexId, low: KeyPrefix, high: KeyPrefix) {
         debug_assert!(low <= high, "a range of {index:?} ends before it starts");
-        if let Some(last) = self.ranges.last_mut()
-            && last.index == index
-            && low <= last.high
-            && last.low <= high
-        {
-            last.low = last.low.min(low);
-            last.high = last.high.max(high);
-            return;
+        let range = RangeRead { index, low, high };
+        if !self.ranges.last_mut().is_some_and(|last| last.absorb(&range)) {
+            self.ranges.push(range);
         }
-        self.ranges.push(RangeRead { index, low, high });
     }
 
     /// Sorts and merges the reads into their canonical form, with the fewest points and ranges.
@@ -206,11 +250,9 @@ impl ReadSet {
     fn sort_and_merge(&mut self) {
         self.points.sort_unstable();
         self.points.dedup();
-        let mut ranges = std::mem::take(&mut self.ranges);
-        ranges.sort_unstable();
-        for range in ranges {
-            self.append_range(range.index, range.low, range.high);
-        }
+        // In place, since a second list might find no memory.
+        self.ranges.sort_unstable();
+        self.ranges.dedup_by(|next, kept| kept.absorb(next));
         let is_before = |a: &&RangeRead, b: &&RangeRead| (a.index, a.high) < (b.index, b.low);
         debug_assert!(self.ranges.iter().is_sorted_by(is_before), "merged ranges overlap");
     }
@@ -220,8 +262,8 @@ impl ReadSet {
         let start = to.len();
         to.u32(u32::try_from(self.points.len()).expect("limited by MAX_READS_BYTES"));
         self.points.iter().for_each(|point| to.u64(*point));
-        to.u32(u32::try_from(self.ranges.len()).expect("limited by MAX_READS_BYTES"));
-        for range in &self.ranges {
+        to.u32(u32::try_from(self.encoded_ranges()).expect("limited by MAX_READS_BYTES"));
+        for range in self.ranges.iter().chain(self.is_everything.then_some(&EVERYTHING)) {
             to.u32(range.index.0);
             to.raw(&range.low);
             to.raw(&range.high);
@@ -234,23 +276,42 @@ impl ReadSet {
     pub fn decode(from: &mut Reader<'_>) -> Result<ReadSet, Malformed> {
         let mut reads = ReadSet::default();
         let points = from.count(8)?;
-        reads.points.reserve_exact(points);
-        for _ in 0..points {
-            reads.points.push(from.u64()?);
+        if reads.points.try_reserve_exact(points).is_ok() {
+            for _ in 0..points {
+                reads.points.push(from.u64()?);
+            }
+        } else {
+            from.raw(8 * points)?;
+            reads.give_up();
         }
         let ranges = from.count(RANGE_BYTES)?;
-        reads.ranges.reserve_exact(ranges);
+        let has_room = reads.ranges.try_reserve_exact(ranges).is_ok();
         for _ in 0..ranges {
             let index = IndexId(from.u32()?);
             let low = key_prefix(from.raw(16)?);
             let high = key_prefix(from.raw(16)?);
-            if low > high {
+            let range = RangeRead { index, low, high };
+            if low <= high && has_room {
+                reads.ranges.push(range);
+            } else if low <= high || range == EVERYTHING {
+                reads.is_everything = true;
+            } else {
                 return Err(from.malformed("a range read that ends before it starts"));
             }
-            reads.ranges.push(RangeRead { index, low, high });
         }
         Ok(reads)
     }
+}
+
+/// True if the allocator would give `bytes`, and still have some for the small allocations of the
+/// process, whose failure aborts it.
+#[cold]
+fn heap_has(bytes: usize) -> bool {
+    const SPARE_BYTES: usize = 2 << 20;
+    let mut trial = Vec::<u8>::new();
+    let has_them = trial.try_reserve_exact(bytes + SPARE_BYTES).is_ok();
+    std::hint::black_box(trial); // or the compiler would remove the allocation
+    has_them
 }
 
 /// Records a write at `index` in `last`.
@@ -262,6 +323,16 @@ pub(crate) fn raise(last: &mut Index, index: Index) {
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn reads_that_were_given_up_arrive_as_such() {
+        let mut reads = ReadSet::default();
+        reads.give_up();
+        let mut writer = Writer::new();
+        reads.encode(&mut writer);
+        assert_eq!(writer.len(), reads.encoded_bytes());
+        assert_eq!(ReadSet::decode(&mut Reader::new(&writer.finish())).unwrap(), reads);
+    }
 
     #[test]
     fn prefixes_are_ordered_as_keys_are() {

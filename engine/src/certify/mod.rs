@@ -123,6 +123,15 @@ impl Refusal {
     }
 }
 
+impl Refusal {
+    /// The refusal for memory that the system does not give. Its figures fit into the limit, which
+    /// is how [`CommitError::SegmentFull`] tells that cause.
+    pub(crate) fn by_system(used_bytes: u64, bytes: u64, allowed_bytes: u64) -> Refusal {
+        let needed_bytes = bytes.min(allowed_bytes.checked_sub(used_bytes).unwrap_or(bytes));
+        Refusal::SegmentFull { used_bytes, needed_bytes, allowed_bytes }
+    }
+}
+
 /// How much memory is used and may be used, in bytes by the logical formula.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Budget {
@@ -229,6 +238,7 @@ pub(crate) fn check_reads(
     };
     if reads.points.iter().any(|point| written(point) || added(point))
         || reads.ranges.iter().any(range_written)
+        || reads.is_everything && snapshot < base.last().max(tail.last())
     {
         return Err(Refusal::Conflict);
     }

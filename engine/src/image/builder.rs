@@ -10,6 +10,7 @@
 pub(super) mod filling;
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use quorate_schema::bytes::{Malformed, Reader};
 use quorate_schema::{ClassDef, Dictionary};
@@ -22,6 +23,7 @@ use super::{MAGIC, VERSION};
 use crate::certify::{BOUNDARY, Generation, History, key_prefix};
 use crate::database::Shared;
 use crate::outcome::{ExactlyOnce, Fate, ORIGINS_MAX, Origin};
+use crate::room::Usage;
 use crate::store::{self, Root, Tallies};
 use crate::writer::Built;
 use crate::{ImageError, Index, MemoryBudget, dictionary_digest, stages};
@@ -38,6 +40,7 @@ pub struct ImageBuilder {
     root: Root,
     /// None if there is no memory for it.
     region: Option<Region>,
+    counted: Counted,
     /// By class: the position of its clustering index.
     clustering: Vec<Option<usize>>,
     /// The checked parts of the current piece.
@@ -51,6 +54,26 @@ pub struct ImageBuilder {
     objects: u64,
     objects_in_head: u64,
     failed: Option<ImageError>,
+}
+
+/// A builder's share of the memory that its database reports.
+#[derive(Debug, Default)]
+struct Counted {
+    all_bytes: Arc<AtomicU64>,
+    own_bytes: u64,
+}
+
+impl Counted {
+    fn set(&mut self, bytes: u64) {
+        let growth = bytes.wrapping_sub(std::mem::replace(&mut self.own_bytes, bytes));
+        self.all_bytes.fetch_add(growth, Ordering::Relaxed);
+    }
+}
+
+impl Drop for Counted {
+    fn drop(&mut self) {
+        self.set(0);
+    }
 }
 
 /// The section that must come next.
@@ -102,6 +125,7 @@ impl ImageBuilder {
             root: Root::default(),
             clustering: dictionary.classes().iter().map(clustering).collect(),
             region,
+            counted: Counted { all_bytes: Arc::clone(&shared.loading_bytes), own_bytes: 0 },
             parts: Vec::new(),
             exactly_once: ExactlyOnce::default(),
             dictionary,
@@ -123,6 +147,11 @@ impl ImageBuilder {
         self.root.used_bytes.max(self.sums.bytes)
     }
 
+    pub(crate) fn usage(&self) -> Usage {
+        let live_bytes = self.region.as_ref().map_or(0, |region| region.memory().live_bytes());
+        Usage { used_bytes: self.used_bytes(), live_bytes }
+    }
+
     /// A builder that is complete already.
     pub(super) fn complete(dictionary: Arc<Dictionary>, built: Built) -> ImageBuilder {
         let Built { region, root, tallies, exactly_once, history } = built;
@@ -132,6 +161,7 @@ impl ImageBuilder {
             expected: Expected::Nothing,
             root,
             region: Some(region),
+            counted: Counted::default(),
             clustering: Vec::new(),
             parts: Vec::new(),
             exactly_once,
@@ -157,6 +187,7 @@ impl ImageBuilder {
         }
         let checked = self.check(piece);
         let stored = checked.store(self.region.as_mut(), &self.dictionary);
+        self.counted.set(self.region.as_ref().map_or(0, |region| region.memory().touched_bytes));
         stored.inspect_err(|error| self.failed = Some(error.clone()))
     }
 
@@ -168,8 +199,11 @@ impl ImageBuilder {
         }
         let mut region = self.region.take().ok_or(ImageError::Memory)?;
         let (dictionary, prepare_memory) = (Arc::clone(&self.dictionary), region.prepare_memory());
+        let mut counted = std::mem::take(&mut self.counted);
         let store = |checked: &Checked<Vec<u8>>| {
-            checked.store(Some(&mut region), &dictionary).map(|()| region.memory().touched_bytes)
+            checked.store(Some(&mut region), &dictionary)?;
+            counted.set(region.memory().touched_bytes);
+            Ok::<_, ImageError>(region.memory().touched_bytes)
         };
         let pieces = pieces.map(|piece| {
             // A short piece may be full of ids, which take ten times as much with their keys.
@@ -178,6 +212,7 @@ impl ImageBuilder {
         });
         let stored = stages::run(pieces, |piece| self.check(piece), store, prepare_memory);
         self.region = Some(region);
+        self.counted = counted;
         stored.inspect_err(|error| self.failed = Some(error.clone()))
     }
 

@@ -6,10 +6,9 @@
 //! it has each record once. Equal keys are adjacent, so a comparison with the previous entry finds
 //! a duplicate.
 //!
-//! Keys are computed while a record is at hand, and wait in a table by id until their index is
-//! read. Finding the record again would follow five uncached pointers, which costs more than all
-//! the rest. But the keys can take as much memory as the tables. So where memory is tight none
-//! wait, and `filling` gets the ids to look up and check.
+//! No key waits for its index: the keys can take as much memory as the tables. `filling` gets the
+//! ids instead, and looks their records up. The keys of hash indexes are made here and go with
+//! their piece, unless memory is tight.
 //!
 //! A clustering index gets each entry with its record, so that the record is written once, in its
 //! place. The list of that index is checked like any other.
@@ -18,11 +17,10 @@
 
 use std::collections::BTreeMap;
 
-use quorate_forks::Thread;
 use quorate_schema::bytes::{Malformed, Reader};
 use quorate_schema::{ClassDef, Dictionary, IndexKind, RecordRef};
 
-use super::builder::filling::{Content, Entries, Order, Record, Records, STRAY_ENTRY};
+use super::builder::filling::{Content, Order, Record, Records};
 use super::{has_list, id_bytes};
 use crate::digest::{free_digest, record_digest};
 use crate::elements::{self, keys_of};
@@ -61,75 +59,16 @@ pub(super) struct ClassBuilder {
     free_places: BTreeMap<u64, u64>,
     /// The least id the next record may have.
     least: u64,
-    /// By position of the index: the keys that are not in it yet. Empty if no keys wait.
-    keys: Vec<WaitingKeys>,
-    /// The last entry of the index that is being built.
-    last: Option<(KeyBytes, u64)>,
-    /// Its id, if no keys wait.
+    /// True if keys go with their records.
+    passes_keys: bool,
+    /// The last id of the index that is being built.
     last_id: Option<u64>,
     /// The position of the clustering index.
     clustering: Option<usize>,
 }
 
-/// Keys by id, in chunks, so that growing never moves them.
-#[derive(Debug, Default)]
-struct WaitingKeys {
-    chunks: Vec<Vec<Option<KeyBytes>>>,
-}
-
 /// The least bytes of a record in a piece: its id, its creation and its length.
 const RECORD_BYTES: usize = 8 + 8 + 4;
-
-/// How many keys are looked for at once.
-const SIDE_BY_SIDE: usize = 64;
-
-/// How many keys a chunk holds: 96 KiB.
-const CHUNK_KEYS: usize = 4096;
-
-/// Freeing more chunks than this takes longer than reading a piece.
-const FREED_AT_ONCE: usize = 64;
-
-impl Drop for WaitingKeys {
-    /// A node reads pieces between its heartbeats, so another thread frees many keys.
-    fn drop(&mut self) {
-        if self.chunks.len() > FREED_AT_ONCE {
-            let chunks = std::mem::take(&mut self.chunks);
-            let freeing = Thread::named("quorate-free");
-            let _ = freeing.spawn(move || drop(chunks)); // without a thread they are freed here
-        }
-    }
-}
-
-impl WaitingKeys {
-    /// Adds the key of a place behind all earlier ones. Skipped chunks take no memory.
-    fn push(&mut self, id: u64, key: KeyBytes) {
-        let at = (id - 1) as usize;
-        if self.chunks.len() <= at / CHUNK_KEYS {
-            self.chunks.resize_with(at / CHUNK_KEYS, Vec::new);
-            self.chunks.push(Vec::with_capacity(CHUNK_KEYS));
-        }
-        let chunk = &mut self.chunks[at / CHUNK_KEYS];
-        chunk.resize_with(at % CHUNK_KEYS, || None);
-        chunk.push(Some(key));
-    }
-
-    /// Loads the keys of these places into the processor's cache. The loop does nothing else, so
-    /// that the loads overlap.
-    fn touch(&self, ids: &[u64]) {
-        let is_there = |id: &&u64| {
-            let at = id.wrapping_sub(1) as usize;
-            let chunk = self.chunks.get(at / CHUNK_KEYS);
-            chunk.is_some_and(|chunk| matches!(chunk.get(at % CHUNK_KEYS), Some(Some(_))))
-        };
-        std::hint::black_box(ids.iter().filter(is_there).count());
-    }
-
-    /// Removes and returns the key of place `id`.
-    fn take(&mut self, id: u64) -> Option<KeyBytes> {
-        let at = usize::try_from(id.checked_sub(1)?).ok()?;
-        self.chunks.get_mut(at / CHUNK_KEYS)?.get_mut(at % CHUNK_KEYS)?.take()
-    }
-}
 
 impl ClassBuilder {
     /// Reads the head of a class.
@@ -152,15 +91,9 @@ impl ClassBuilder {
             return Err(from.malformed("more record slots than a class can have"));
         }
         let listed = |index| if has_list(dictionary, index) { records } else { 0 };
-        let keeps_keys = records > 0 && !MemoryBudget::is_tight();
         Ok(ClassBuilder {
             clustering,
-            keys: class
-                .indexes
-                .iter()
-                .filter(|_| keeps_keys)
-                .map(|_| WaitingKeys::default())
-                .collect(),
+            passes_keys: records > 0 && !MemoryBudget::is_tight(),
             next_id,
             next_autoid,
             free,
@@ -170,7 +103,6 @@ impl ClassBuilder {
             records: 0,
             free_places: BTreeMap::new(),
             least: 1,
-            last: None,
             last_id: None,
         })
     }
@@ -215,7 +147,7 @@ impl ClassBuilder {
         debug_assert_eq!(self.missing_free, 0, "a record before the last free place");
         debug_assert!(count <= self.missing_records, "a record beyond the announced number");
         let mut rows = with_room((from.remaining() / RECORD_BYTES).min(count as usize))?;
-        let mut keys = vec![Vec::new(); self.keys.len()];
+        let mut keys = vec![Vec::new(); if self.passes_keys { class.indexes.len() } else { 0 }];
         let is_checked = dictionary.checks_keys(class.id);
         for _ in 0..count {
             let (id, creation) = (from.u64()?, from.u64()?);
@@ -242,11 +174,8 @@ impl ClassBuilder {
                 }
                 let key = key_of(dictionary, index, image);
                 sums.add(entry_bytes(&key.bytes), 0);
-                let Some(waiting) = self.keys.get_mut(position) else { continue };
-                if index.kind == IndexKind::Tree {
-                    waiting.push(id, KeyBytes::from(&*key.bytes));
-                }
-                if index.kind == IndexKind::Hash || self.clustering == Some(position) {
+                let is_needed = index.kind == IndexKind::Hash || self.clustering == Some(position);
+                if is_needed && self.passes_keys {
                     keys[position].push((KeyBytes::from(&*key.bytes), key.has_null));
                 }
             }
@@ -276,19 +205,9 @@ impl ClassBuilder {
         debug_assert!(count <= self.missing_entries[position], "{count} entries too many");
         let ids = self.ids(count, from)?;
         self.missing_entries[position] -= count;
-        if self.keys.is_empty() {
-            let last = ids.last().copied().filter(|_| self.missing_entries[position] > 0);
-            let after = std::mem::replace(&mut self.last_id, last);
-            return Ok(Content::Order(Order { position, after, ids }));
-        }
-        // All keys are fetched first, so that the loads overlap.
-        let entries = self.take_entries(position, &ids, from)?;
-        let run = Entries::checked((class, position), &mut self.last, entries, from.offset())?;
-        if self.missing_entries[position] == 0 {
-            self.last = None;
-            self.keys[position] = WaitingKeys::default();
-        }
-        Ok(Content::Entries(run))
+        let last = ids.last().copied().filter(|_| self.missing_entries[position] > 0);
+        let after = std::mem::replace(&mut self.last_id, last);
+        Ok(Content::Order(Order { position, after, ids }))
     }
 
     fn ids(&self, count: u64, from: &mut Reader<'_>) -> Result<Vec<u64>, Malformed> {
@@ -301,25 +220,6 @@ impl ClassBuilder {
             ids.push(u64::from_le_bytes(id));
         }
         Ok(ids)
-    }
-
-    fn take_entries(
-        &mut self,
-        position: usize,
-        ids: &[u64],
-        from: &Reader<'_>,
-    ) -> Result<Vec<(KeyBytes, u64)>, Malformed> {
-        let mut entries = Vec::with_capacity(ids.len());
-        for ids in ids.chunks(SIDE_BY_SIDE) {
-            self.keys[position].touch(ids);
-            for id in ids {
-                let Some(key) = self.keys[position].take(*id) else {
-                    return Err(from.malformed(STRAY_ENTRY));
-                };
-                entries.push((key, *id));
-            }
-        }
-        Ok(entries)
     }
 }
 

@@ -18,8 +18,9 @@ use crate::certify::{Generation, History};
 use crate::digest::{free_digest, record_digest};
 use crate::keys::total_bytes;
 use crate::outcome::ExactlyOnce;
+use crate::room::Usage;
 use crate::store::{self, ClassView, HeldSnapshot, KeyBytes, REPLICATED};
-use crate::writer::Held;
+use crate::writer::{Held, Pressure};
 use crate::{Index, dictionary_digest};
 
 /// An image that is being written: the pinned state at one log index. Commits continue meanwhile;
@@ -31,6 +32,8 @@ pub struct ImageStream {
     version: HeldSnapshot,
     pub(super) exactly_once: ExactlyOnce,
     history: History,
+    live_bytes: u64,
+    pressure: Pressure,
     objects: u64,
     /// See [`ImageStream::work`].
     work: u64,
@@ -122,13 +125,19 @@ impl Piece {
 }
 
 impl ImageStream {
-    /// The size of its records by the logical formula.
-    pub(crate) fn used_bytes(&self) -> u64 {
-        self.version.meta.used_bytes
+    /// The size of its records.
+    pub(crate) fn usage(&self) -> Usage {
+        Usage { used_bytes: self.version.meta.used_bytes, live_bytes: self.live_bytes }
+    }
+
+    /// Tells when the old versions that it keeps become many.
+    #[doc(hidden)]
+    pub fn pressure(&self) -> Pressure {
+        self.pressure.clone()
     }
 
     pub(crate) fn new(dictionary: Arc<Dictionary>, held: Held) -> ImageStream {
-        let Held { version, exactly_once, history } = held;
+        let Held { version, exactly_once, history, live_bytes, pressure } = held;
         let end = history.generations.last().map(|newest| newest.end);
         debug_assert_eq!(end, Some(version.meta.index), "the history of another version");
         let (row, section) = (Row::default(), Section::Head);
@@ -138,6 +147,8 @@ impl ImageStream {
             version,
             exactly_once,
             history,
+            live_bytes,
+            pressure,
             objects,
             work,
             row,

@@ -49,11 +49,8 @@ pub(crate) struct Preparation {
 }
 
 /// The records that a write set is about to change, for each conversion of its region.
-pub(crate) struct Outdated {
-    leaving: Vec<Vec<Leaving>>,
-    /// It empties the class of a conversion, which cannot follow that.
-    pub(crate) is_emptied: bool,
-}
+/// None for a class that it empties.
+pub(crate) struct Outdated(Vec<Option<Vec<Leaving>>>);
 
 impl Preparation {
     /// A preparation without drafts: [`Preparation::start`] adds them.
@@ -112,14 +109,10 @@ impl Preparation {
         region.with_drafts(|drafts| {
             let leaving = |conversion: &Conversion| {
                 let task = self.plan.task(conversion.class);
-                conversion.leaving(task, drafts, ids_in(task.shared.old, written.clone()))
+                let ids = ids_in(task.shared.old, written.clone());
+                (!write_set.empties(task.shared.old)).then(|| conversion.leaving(task, drafts, ids))
             };
-            let is_emptied =
-                |it: &Conversion| write_set.empties(self.plan.task(it.class).shared.old);
-            Outdated {
-                leaving: self.conversions[number].iter().map(leaving).collect(),
-                is_emptied: self.conversions[number].iter().any(is_emptied),
-            }
+            Outdated(self.conversions[number].iter().map(leaving).collect())
         })
     }
 
@@ -134,8 +127,14 @@ impl Preparation {
         let inserted = given.iter().filter(|one| one.id > 0).map(|one| (one.class, one.id));
         let (plan, conversions) = (&self.plan, &mut self.conversions[number]);
         region.with_drafts(|drafts| {
-            conversions.iter_mut().zip(outdated.leaving).try_for_each(|(conversion, leaving)| {
+            conversions.iter_mut().zip(outdated.0).try_for_each(|(conversion, leaving)| {
                 let task = plan.task(conversion.class);
+                let leaving = leaving.unwrap_or_else(|| {
+                    // Only this conversion begins again, with the records that have survived.
+                    drafts.empty(conversion.draft);
+                    *conversion = Conversion::new(conversion.class, conversion.draft);
+                    Vec::new()
+                });
                 conversion.follow(task, drafts, leaving, ids_in(task.shared.old, inserted.clone()))
             })
         })
@@ -178,8 +177,14 @@ impl Preparation {
         })
     }
 
-    /// Gives a region the tables of the new dictionary, and returns their tallies.
-    pub(crate) fn switch(&self, (number, region): (usize, &mut Region), old: &Tallies) -> Tallies {
+    /// Gives a region the tables of the new dictionary, and returns their tallies. `image_bytes`
+    /// has the length of each old class's records.
+    pub(crate) fn switch(
+        &self,
+        (number, region): (usize, &mut Region),
+        old: &Tallies,
+        image_bytes: &[u64],
+    ) -> Tallies {
         debug_assert!(self.is_finished(), "some records were not converted");
         let (classes, mut tallies) = (self.plan.dictionary().classes(), Tallies::default());
         let assemblies: Vec<Assembly> = region.with_drafts(|drafts| {
@@ -196,7 +201,7 @@ impl Preparation {
             };
             classes.iter().map(assembly).collect()
         });
-        region.assemble(&assemblies);
+        region.assemble(&assemblies, image_bytes);
         for class in classes {
             ClassView::new(region.reader(), class.id)
                 .assert_invariants(self.plan.dictionary(), class);

@@ -30,6 +30,7 @@ use quorate_schema::{ClassDef, ClassId, Dictionary, FieldId, Key, Patch, PatchWh
 use quorate_store::{IndexShape, Region, Stored};
 use smallvec::SmallVec;
 
+pub(crate) use self::emptying::Emptied;
 use super::large::{LARGE_BYTES, LargeDigests, RecordId, Touched, digest_of};
 use super::{ClassView, Tallies};
 use crate::Handle;
@@ -76,6 +77,8 @@ pub(crate) struct Step<'r, 'd> {
     /// If set, large records are left out of `digest`, and listed in `touched` instead.
     pub(crate) large: Option<&'r LargeDigests>,
     pub(crate) touched: Touched,
+    /// One for each emptying of the write set.
+    pub(crate) emptied: &'r [Emptied],
     /// See [`WriteSet::is_own`].
     is_own: bool,
     /// The memory that an attempt must leave for later write sets.
@@ -130,6 +133,7 @@ impl<'r, 'd> Step<'r, 'd> {
             byte_delta: 0,
             large,
             touched,
+            emptied: &[],
             is_own: false,
             headroom_bytes: 0,
             class: ClassId(0),
@@ -223,7 +227,9 @@ impl<'r, 'd> Step<'r, 'd> {
 
     #[inline(always)]
     fn apply(&mut self, write_set: &WriteSet<'_>) -> Result<Vec<Given>, Malformed> {
-        write_set.emptied.iter().try_for_each(|emptying| self.empty(emptying))?;
+        if !write_set.emptied.is_empty() {
+            self.empty_all(&write_set.emptied)?;
+        }
         if let Some(listed) = &write_set.listed {
             self.give_up_listed(listed, &write_set.changes)?;
         }

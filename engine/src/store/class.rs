@@ -133,6 +133,11 @@ impl<'s> ClassView<'s> {
         (0..class.indexes.len()).map(|position| self.index_bytes(position)).sum()
     }
 
+    /// The length of all records, if the class has `bytes` by the logical formula.
+    pub(crate) fn image_bytes(&self, class: &ClassDef, bytes: u64) -> u64 {
+        bytes - self.indexes_bytes(class) - self.records() * keys::record_bytes(&[]) as u64
+    }
+
     /// How many nodes an index has.
     pub(crate) fn nodes(&self, position: usize) -> u64 {
         self.reader.nodes(self.table(), position)

@@ -3,10 +3,11 @@
 //! A record's digest covers its whole image, and all releases must agree on it. So that an update
 //! of a small field does not hash a large record twice, the writer remembers the digest of each
 //! large record, and leaves the most recently written records out of the sum until the hash is
-//! needed.
+//! needed. The free places that an emptying leaves below its survivors are deferred too: they can
+//! be as many as the class had records.
 //!
 //! Invariants: a record is in at most one of `known` and `unhashed`, and then it is live and large;
-//! the root's digest lacks exactly the digests of the records in `unhashed`.
+//! the root's digest lacks exactly the digests of the records in `unhashed`, and of `places`.
 
 use std::collections::{HashMap, VecDeque};
 
@@ -14,7 +15,7 @@ use quorate_schema::ClassId;
 use quorate_store::Reader;
 
 use super::{ClassView, Tallies};
-use crate::digest::record_digest;
+use crate::digest::{free_digest, record_digest};
 
 /// Hashing a shorter image takes less than a microsecond.
 pub(super) const LARGE_BYTES: usize = 16 << 10;
@@ -33,8 +34,39 @@ pub(crate) struct LargeDigests {
     /// The deferred records with the lengths of their images, oldest write first.
     unhashed: VecDeque<(RecordId, usize)>,
     unhashed_bytes: usize,
-    /// The records in `unhashed` have changed since the last [`LargeDigests::take_news`].
+    places: Vec<Places>,
+    /// `unhashed` or `places` have changed since the last [`LargeDigests::take_news`].
     has_news: bool,
+}
+
+/// The terms of a free list in which each position below `count` has the place one above it.
+#[derive(Clone, Copy, Debug)]
+struct Places {
+    class: ClassId,
+    count: u64,
+}
+
+impl Places {
+    /// The sum of the terms from a position on.
+    fn digest_from(self, first: u64) -> u128 {
+        let terms = (first..self.count).map(|at| free_digest(self.class, at, at + 1));
+        terms.fold(0, u128::wrapping_add)
+    }
+}
+
+/// The terms that the digest of a root lacks.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Unhashed {
+    records: Vec<RecordId>,
+    places: Vec<Places>,
+}
+
+impl Unhashed {
+    /// Their sum, given the tables of that root.
+    pub(crate) fn digest(&self, tables: Reader<'_>) -> u128 {
+        let records = self.records.iter().map(|record| digest_of(*record, tables));
+        records.chain(self.places.iter().map(|it| it.digest_from(0))).fold(0, u128::wrapping_add)
+    }
 }
 
 /// The large records that one write set removed or replaced, and the large records that it wrote.
@@ -95,9 +127,43 @@ impl LargeDigests {
         self.hash_beyond(UNHASHED_MAX, tables, tallies)
     }
 
-    /// Hashes all unhashed records. Otherwise as [`LargeDigests::note`].
+    /// Notes that a class was emptied, and that so many free places are left out of its digest. It
+    /// comes before [`LargeDigests::note`] of the same write set.
+    #[cold]
+    pub(crate) fn note_emptying(&mut self, class: ClassId, free_places: u64) {
+        self.known.retain(|(of, _), _| *of != class);
+        self.unhashed.retain(|((of, _), _)| *of != class);
+        self.unhashed_bytes = self.unhashed.iter().map(|(_, bytes)| bytes).sum();
+        self.places.retain(|places| places.class != class);
+        self.places.extend((free_places > 0).then_some(Places { class, count: free_places }));
+        self.has_news = true;
+    }
+
+    /// True if [`LargeDigests::hash_places`] has work.
+    #[inline(always)]
+    pub(crate) fn has_places(&self) -> bool {
+        !self.places.is_empty()
+    }
+
+    /// Hashes up to `most` free places. Otherwise as [`LargeDigests::note`].
+    pub(crate) fn hash_places(&mut self, mut most: u64, tallies: &mut Tallies) -> u128 {
+        let mut sum = 0_u128;
+        for places in &mut self.places {
+            let count = most.min(places.count);
+            let digest = places.digest_from(places.count - count);
+            places.count -= count;
+            most -= count;
+            tallies.add(places.class, 0, digest);
+            sum = sum.wrapping_add(digest);
+            self.has_news = true;
+        }
+        self.places.retain(|places| places.count > 0);
+        sum
+    }
+
+    /// Hashes all that was deferred. Otherwise as [`LargeDigests::note`].
     pub(crate) fn settle(&mut self, tables: Reader<'_>, tallies: &mut Tallies) -> u128 {
-        self.hash_beyond(0, tables, tallies)
+        self.hash_beyond(0, tables, tallies).wrapping_add(self.hash_places(u64::MAX, tallies))
     }
 
     fn hash_beyond(&mut self, most: usize, tables: Reader<'_>, tallies: &mut Tallies) -> u128 {
@@ -118,11 +184,13 @@ impl LargeDigests {
         *self = LargeDigests { has_news: true, ..LargeDigests::default() };
     }
 
-    /// The unhashed records, if they have changed since the last call.
+    /// The deferred terms, if they have changed since the last call.
     #[inline]
-    pub(crate) fn take_news(&mut self) -> Option<Vec<RecordId>> {
-        let records = || self.unhashed.iter().map(|(record, _)| *record).collect();
-        std::mem::take(&mut self.has_news).then(records)
+    pub(crate) fn take_news(&mut self) -> Option<Unhashed> {
+        std::mem::take(&mut self.has_news).then(|| Unhashed {
+            records: self.unhashed.iter().map(|(record, _)| *record).collect(),
+            places: self.places.clone(),
+        })
     }
 }
 

@@ -31,6 +31,7 @@ mod simple;
 mod tallies;
 #[cfg(test)]
 mod tests;
+mod versions;
 
 use std::io;
 
@@ -40,12 +41,13 @@ use quorate_store::{IndexShape, Region, Version};
 use crate::Index;
 use crate::dictionaries::DictionaryId;
 
-pub(crate) use apply::{Given, Step, look_ahead};
+pub(crate) use apply::{Emptied, Given, Step, look_ahead};
 pub(crate) use check::{assert_clustering, check, whole_digest};
 pub(crate) use class::ClassView;
 pub(crate) use key_bytes::KeyBytes;
-pub(crate) use large::{LargeDigests, RecordId, digest_of};
+pub(crate) use large::{LargeDigests, Unhashed};
 pub(crate) use tallies::{Tallies, Tally};
+pub(crate) use versions::{Versions, each_written_after};
 
 /// The region of the tables of replicated classes.
 pub(crate) const REPLICATED: usize = 0;

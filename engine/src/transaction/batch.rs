@@ -114,6 +114,7 @@ impl<'a> Batch<'a> {
             checked.map_err(Refusal::into_commit_error)?;
         }
         expect_at_most(state.reads_bytes(), MAX_READS_BYTES)?;
+        self.transaction.prepare_reads_to_travel(&mut state);
         let write_set = if state.overlay.is_empty() {
             Vec::new()
         } else {

@@ -452,7 +452,7 @@ mod tests {
                         model.insert(record, None);
                     }
                     5..8 => {
-                        changes.deleted.insert(class, id);
+                        changes.deleted.insert(class, id, 0);
                         model.insert(record, None);
                     }
                     _ => {

@@ -191,7 +191,8 @@ impl Transaction<'_> {
             return self.commit_writes_alone(options, None).map(CommitHandle::done);
         }
         self.prepare_commit()?;
-        let state = self.state.take();
+        let mut state = self.state.take();
+        self.prepare_reads_to_travel(&mut state);
         let mut draft = self.empty_draft(&state.overlay);
         self.complete_draft(&state, &mut draft, options)?;
         if self.shared.attached.is_some() {
@@ -250,6 +251,14 @@ impl Transaction<'_> {
         }
         expect_at_most(draft.measure(), MAX_WRITE_SET_BYTES)?;
         expect_at_most(state.reads_bytes(), MAX_READS_BYTES)
+    }
+
+    #[inline(always)]
+    pub(super) fn prepare_reads_to_travel(&self, state: &mut State) {
+        // A standalone database certifies the reads in this process, as they are.
+        if self.shared.open_writers.is_none() || self.shared.attached.is_some() {
+            state.reads.prepare_to_travel();
+        }
     }
 
     /// Points that do not travel are seldom looked at, so sorting them would not pay. Ranges that
@@ -341,13 +350,13 @@ impl Transaction<'_> {
 
     pub(super) fn submit(
         &self,
-        state: State,
+        mut state: State,
         mut write_set: Vec<u8>,
         options: CommitOptions,
     ) -> Result<CommitHandle, CommitError> {
         let shared = self.shared;
         let path = shared.commit_path.as_ref().expect(NOT_ALONE);
-        let (reads, numbers) = (state.reads.replicated.clone(), state.overlay.inserted_numbers());
+        let (reads, numbers) = (state.reads.take_replicated(), state.overlay.inserted_numbers());
         // A large overlay goes before the write set is copied; a small one not before it is sent.
         let _state = (write_set.len() <= super::load::KEPT_BYTES).then_some(state);
         let (id, low_water) = path.next_id();
@@ -422,8 +431,8 @@ impl Transaction<'_> {
             write_set: draft.encode().into(),
             read: self.snapshot.meta,
             isolation: self.isolation,
-            reads: state.reads.replicated.clone(),
-            local_reads: state.reads.local.clone(),
+            reads: &state.reads.replicated,
+            local_reads: &state.reads.local,
         };
         let (applied, index) = shared.keep_writer(&submission.write_set, |writer| {
             let applied = writer.commit_local(self.dictionary(), &submission, shared);

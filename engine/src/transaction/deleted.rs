@@ -32,6 +32,8 @@ struct Class {
     /// The ids of its indexes.
     indexes: Range<u32>,
     count: usize,
+    /// The length of its records; none once a record was taken back.
+    image_bytes: Option<u64>,
 }
 
 fn bit(id: u64) -> u64 {
@@ -87,6 +89,11 @@ impl Deleted {
         self.classes.iter().find(|one| one.id == class).map_or(0, |class| class.count)
     }
 
+    /// The length of the records of a class, if it is known and they are so many.
+    pub(super) fn image_bytes_of(&self, class: ClassId, records: u64) -> Option<u64> {
+        self.classes.iter().find(|one| one.id == class && one.count as u64 == records)?.image_bytes
+    }
+
     /// The class of an index, if some of its records are here.
     #[inline]
     pub(super) fn class_with(&self, index: IndexId) -> Option<ClassId> {
@@ -102,16 +109,20 @@ impl Deleted {
                 .is_some_and(|it| it[word(id)] & bit(id) != 0)
     }
 
-    /// Adds a record that is not here.
-    pub(super) fn insert(&mut self, class: &ClassDef, id: u64) {
+    /// Adds a record of this length that is not here.
+    pub(super) fn insert(&mut self, class: &ClassDef, id: u64, image_bytes: u64) {
         debug_assert!(!self.contains(class.id, id), "record {id} is deleted twice");
         self.blocks.entry((class.id, id / BLOCK_BITS)).or_default()[word(id)] |= bit(id);
         match self.classes.iter_mut().find(|one| one.id == class.id) {
-            Some(class) => class.count += 1,
+            Some(class) => {
+                class.count += 1;
+                class.image_bytes = class.image_bytes.map(|bytes| bytes + image_bytes);
+            }
             None => {
                 let first = class.indexes.first().map_or(0, |index| index.id.0);
                 let indexes = first..first + class.indexes.len() as u32;
-                self.classes.push(Class { id: class.id, indexes, count: 1 });
+                let image_bytes = Some(image_bytes);
+                self.classes.push(Class { id: class.id, indexes, count: 1, image_bytes });
             }
         }
     }
@@ -122,6 +133,7 @@ impl Deleted {
         self.blocks.entry((class, id / BLOCK_BITS)).and_modify(|it| it[word(id)] &= !bit(id));
         self.classes.retain_mut(|one| {
             one.count -= usize::from(one.id == class);
+            one.image_bytes.take_if(|_| one.id == class);
             one.count > 0
         });
     }

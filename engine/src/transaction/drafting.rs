@@ -111,8 +111,11 @@ impl Transaction<'_> {
                 && (class.local || self.shared.may_send_emptyings())
             {
                 let as_of = if class.local { root.local_index.0 } else { root.index.0 };
-                let images = table.all().map(|(_, record)| record_bytes(record.image) as u64);
-                let bytes = images.sum::<u64>() + table.indexes_bytes(class);
+                let measure = || table.all().map(|(_, record)| record.image.len() as u64).sum();
+                let noted = overlay.changed.deleted.image_bytes_of(class.id, records);
+                let bytes = noted.unwrap_or_else(measure)
+                    + records * record_bytes(&[]) as u64
+                    + table.indexes_bytes(class);
                 draft.byte_delta -= bytes as i64;
                 draft.emptied.push(Emptying { class: class.id, as_of, records, bytes });
             }

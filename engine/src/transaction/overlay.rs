@@ -545,11 +545,11 @@ impl Overlay {
     }
 
     /// Deletes an unwritten record of the snapshot, with its entries.
-    pub(super) fn delete_unwritten(&mut self, class: &ClassDef, id: u64) {
+    pub(super) fn delete_unwritten(&mut self, class: &ClassDef, id: u64, image_bytes: u64) {
         if let Some(index) = class.indexes.first() {
             self.unpack_load_of(index.id);
         }
-        self.changed.deleted.insert(class, id);
+        self.changed.deleted.insert(class, id, image_bytes);
         self.undo.note_delete(class.id, id);
         self.kind = Some(kind_of(class));
         self.assert_invariants();

@@ -52,6 +52,20 @@ impl Reads {
 pub(super) struct LazyReads(Option<Reads>);
 
 impl LazyReads {
+    /// The reads of replicated classes. They are moved, as a copy of many might not fit.
+    #[inline]
+    pub(super) fn take_replicated(&mut self) -> ReadSet {
+        self.0.as_mut().map(|reads| std::mem::take(&mut reads.replicated)).unwrap_or_default()
+    }
+
+    #[inline]
+    pub(super) fn prepare_to_travel(&mut self) {
+        if let Some(reads) = &mut self.0 {
+            reads.replicated.prepare_to_travel();
+            reads.local.prepare_to_travel();
+        }
+    }
+
     #[inline]
     pub(super) fn normalise(&mut self) {
         if let Some(reads) = &mut self.0 {

@@ -102,10 +102,10 @@ impl<'c> Transaction<'c> {
             return self.delete_written(class, handle);
         }
         let old = self.table(class).place_again(handle.id);
-        if old.is_none_or(|old| old.creation != handle.creation) {
+        let Some(old) = old.filter(|old| old.creation == handle.creation) else {
             return Err(self.gone(handle));
-        }
-        self.state.borrow_mut().overlay.delete_unwritten(class, handle.id);
+        };
+        self.state.borrow_mut().overlay.delete_unwritten(class, handle.id, old.image.len() as u64);
         self.let_write_stand_for_read(class, handle);
         Ok(())
     }

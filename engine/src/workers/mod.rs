@@ -62,7 +62,7 @@ fn root_of(words: &MetaWords, note: &[u8], dictionaries: &Dictionaries) -> Root 
 }
 
 /// The figures that a worker cannot read from a version.
-fn owners_figures(statistics: &mut Statistics) -> [&mut u64; 11] {
+fn owners_figures(statistics: &mut Statistics) -> [&mut u64; 12] {
     [
         &mut statistics.allowed_bytes,
         &mut statistics.allowed_local_bytes,
@@ -75,5 +75,6 @@ fn owners_figures(statistics: &mut Statistics) -> [&mut u64; 11] {
         &mut statistics.failures,
         &mut statistics.expired,
         &mut statistics.expiry_lag_ms,
+        &mut statistics.resident_bytes,
     ]
 }

@@ -199,8 +199,8 @@ impl Workers {
                 write_set: parcel.write_set.into(),
                 read: self.snapshot(writer, opened)?,
                 isolation: opened.write_set.isolation,
-                reads: ReadSet::clone(&parcel.reads),
-                local_reads: ReadSet::clone(&parcel.local_reads),
+                reads: &parcel.reads,
+                local_reads: &parcel.local_reads,
             };
             let applied = writer.commit_local(opened.dictionary, &submission, shared);
             shared.publish(writer);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use quorate_store::Region;
 
-use super::{Limited, Writer};
+use super::{Limited, Pressure, Writer};
 use crate::certify::History;
 use crate::dictionaries::Dictionaries;
 use crate::outcome::ExactlyOnce;
@@ -18,6 +18,9 @@ pub(crate) struct Held {
     pub(crate) version: HeldSnapshot,
     pub(crate) exactly_once: ExactlyOnce,
     pub(crate) history: History,
+    /// The memory that the replicated classes really take.
+    pub(crate) live_bytes: u64,
+    pub(crate) pressure: Pressure,
 }
 
 /// The state that was built from an image.
@@ -41,7 +44,13 @@ impl Writer {
         self.hash_large_records();
         let version = self.store.hold(self.root);
         let history = History::none(version.meta.index);
-        Held { version, exactly_once: self.exactly_once.clone(), history }
+        Held {
+            version,
+            exactly_once: self.exactly_once.clone(),
+            history,
+            live_bytes: self.usage().live_bytes,
+            pressure: self.readers.watch(),
+        }
     }
 
     /// Switches to the built state, which has the applied dictionary, and keeps the local
@@ -106,6 +115,7 @@ impl Writer {
     /// Moves to `index` by other means than a write set.
     pub(super) fn jump_to(&mut self, index: Index, history: History) {
         self.large.clear();
+        self.versions[REPLICATED].forget();
         self.root.index = index;
         self.base = self.base.restored(history);
         assert_eq!(self.base.last(), index, "the history ends elsewhere");

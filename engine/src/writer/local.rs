@@ -16,13 +16,13 @@ use crate::{Footprint, Index, Isolation, ReadSet, Refusal};
 
 /// A transaction on local classes that asks to be certified and applied.
 #[derive(Debug)]
-pub(crate) struct LocalSubmission {
+pub(crate) struct LocalSubmission<'r> {
     pub(crate) write_set: Arc<[u8]>,
     /// The root of its snapshot.
     pub(crate) read: Root,
     pub(crate) isolation: Isolation,
-    pub(crate) reads: ReadSet,
-    pub(crate) local_reads: ReadSet,
+    pub(crate) reads: &'r ReadSet,
+    pub(crate) local_reads: &'r ReadSet,
 }
 
 impl Writer {
@@ -44,7 +44,7 @@ impl Writer {
     pub(crate) fn commit_local(
         &mut self,
         dictionary: &Dictionary,
-        submission: &LocalSubmission,
+        submission: &LocalSubmission<'_>,
         shared: &Shared,
     ) -> Result<Vec<Given>, Refusal> {
         self.expect_dictionary(&submission.read)?;
@@ -57,7 +57,7 @@ impl Writer {
             snapshot: submission.read.local_index,
             isolation: submission.isolation,
             footprint: &footprint,
-            reads: &submission.local_reads,
+            reads: submission.local_reads,
         };
         let budget = Budget {
             used_bytes: self.root.used_local_bytes,
@@ -90,10 +90,13 @@ impl Writer {
         let at = At { index: self.root.index, local_index: Some(local_index) };
         let noted = self.feed.note(at, write_set, self.store.region(LOCAL));
         let outdated = self.outdated(LOCAL, write_set);
+        let emptied = self.look_at_emptied(LOCAL, write_set);
+        self.versions[LOCAL].note(local_index.0, write_set.encoded_bytes, self.store.region(LOCAL));
         self.prepare_region(LOCAL, write_set, headroom_bytes(write_set));
         let region = self.store.region_mut(LOCAL);
         let mut step = Step::new(region, dictionary, local_index.0);
         step.headroom_bytes = headroom_bytes(write_set);
+        step.emptied = &emptied;
         let given = step.run(write_set)?;
         step.finish(&mut self.tallies[LOCAL]);
         let region = self.store.region(LOCAL);
@@ -116,7 +119,7 @@ impl Writer {
     /// replicated targets of its references.
     fn check_replicated_reads(
         &self,
-        submission: &LocalSubmission,
+        submission: &LocalSubmission<'_>,
         footprint: &Footprint,
     ) -> Result<(), Refusal> {
         let LocalSubmission { read, isolation, reads, .. } = submission;

@@ -43,10 +43,12 @@ impl Writer {
     ) -> Result<Result<(), Malformed>, Refusal> {
         self.or_refuse(REPLICATED, write_set, |writer| {
             let _for_history = reserve_heap(dictionary, write_set)?;
+            let emptied = writer.look_at_emptied(REPLICATED, write_set);
             writer.prepare_region(REPLICATED, write_set, headroom_bytes);
             let region = writer.store.region_mut(REPLICATED);
             let mut step = Step::new(region, dictionary, writer.root.index.next().0);
             step.large = Some(&writer.large);
+            step.emptied = &emptied;
             step.headroom_bytes = headroom_bytes;
             step.try_out(write_set)
         })
@@ -113,9 +115,7 @@ impl Writer {
             REPLICATED => (self.root.used_bytes, self.allowed_bytes()),
             _ => (self.root.used_local_bytes, self.room.allowed_local_bytes()),
         };
-        let bytes = write_set.growth_bytes();
-        let needed_bytes = bytes.min(allowed_bytes.checked_sub(used_bytes).unwrap_or(bytes));
-        Err(Refusal::SegmentFull { used_bytes, needed_bytes, allowed_bytes })
+        Err(Refusal::by_system(used_bytes, write_set.growth_bytes(), allowed_bytes))
     }
 
     /// Secures the worst case of a write set, or else begins an attempt. A [`Step`] must follow.
@@ -185,7 +185,7 @@ impl Writer {
             write_set.listed.as_ref().map_or(0, |it| it.growth_bytes(self.store.region(region)));
         if bytes > SHORT_BYTES {
             // A large write set frees dropped tables faster than publishing does, to reuse them.
-            self.store.clear_rubble((bytes / 256) as usize);
+            self.store.clear_rubble((bytes / 128) as usize);
         }
         self.store.region_mut(region).ensure_cheaply(&changes, (bytes, more), headroom_bytes)
     }

@@ -9,6 +9,7 @@
 
 mod emptying;
 mod images;
+mod limit;
 mod local;
 mod memory;
 mod readers;
@@ -21,7 +22,7 @@ use std::sync::Arc;
 use quorate_planted::plant;
 use quorate_schema::Dictionary;
 use quorate_schema::bytes::Malformed;
-use quorate_store::{Memory, REGIONS, Versions};
+use quorate_store::{REGIONS, Versions};
 
 use crate::certify::{self, Base, Budget, Request};
 use crate::events::{At, Feed};
@@ -32,6 +33,7 @@ use crate::reserve::{Remedies, Remedy};
 use crate::room::Room;
 use crate::schema_change::Preparation;
 use crate::store::{self, Given, LargeDigests, REPLICATED, Root, Step, Tallies};
+use crate::upkeep::Upkeep;
 use crate::workers::{note_of, words_of};
 use crate::write_set::WriteSet;
 use crate::{
@@ -41,8 +43,10 @@ use crate::{
 use readers::Readers;
 
 pub(crate) use images::{Built, Held};
+pub(crate) use limit::Upkept;
 pub(crate) use local::LocalSubmission;
 pub(crate) use memory::reserve_heap;
+pub use readers::Pressure;
 pub(crate) use schema_change::Limited;
 
 /// The region of the tables of local classes.
@@ -53,6 +57,7 @@ pub(crate) struct Writer {
     store: quorate_store::Writer<Root>,
     root: Root,
     tallies: [Tallies; REGIONS],
+    versions: [store::Versions; REGIONS],
     exactly_once: ExactlyOnce,
     base: Base,
     local_base: Base,
@@ -61,6 +66,7 @@ pub(crate) struct Writer {
     pub(crate) room: Room,
     pub(crate) remedies: Remedies,
     readers: Readers,
+    pub(crate) upkeep: Upkeep,
     pub(crate) large: LargeDigests,
     /// The log index of the newest schema change.
     switched: Index,
@@ -96,6 +102,7 @@ impl Writer {
         let local = region(room.reserved_local_bytes())?;
         let root = Root { lineage: store::random(), ..Root::default() };
         let mut store = quorate_store::Writer::new([replicated, local], root);
+        store.limit_memory(room.segment_bytes());
         if params.is_shared {
             store.share(words_of, &note_of(dictionary), root.lineage as u32)?;
         }
@@ -106,6 +113,8 @@ impl Writer {
             store,
             root,
             tallies: Default::default(),
+            versions: Default::default(),
+            upkeep: Upkeep::default(),
             exactly_once,
             local_base,
             base,
@@ -207,15 +216,6 @@ impl Writer {
         self.feed.release(published);
     }
 
-    /// The memory that records and indexes take, old versions included. Frees unread versions.
-    pub(crate) fn memory(&mut self) -> Memory {
-        /// A few milliseconds. Without commits nothing else frees dropped tables.
-        const DROPPED_OBJECTS: usize = 1 << 15;
-        self.store.clear_rubble(DROPPED_OBJECTS);
-        self.store.reclaim();
-        self.store.memory()
-    }
-
     /// The log index of the oldest pinned version.
     pub(crate) fn oldest_snapshot(&self) -> Index {
         self.store.oldest().index
@@ -276,6 +276,7 @@ impl Writer {
         reads: &ReadSet,
     ) -> Result<(), Refusal> {
         self.certify_against(tail, Request { snapshot, isolation, footprint, reads })?;
+        self.expect_quorum_room(tail, footprint.byte_delta)?;
         self.expect_memory(footprint.byte_delta)
     }
 
@@ -304,6 +305,7 @@ impl Writer {
         let (tail, budget) =
             (tail.unwrap_or(&self.no_tail), Budget { allowed_bytes, ..self.budget() });
         let fits = certify::check_budget(&self.base, tail, write_set.byte_delta, budget).is_ok()
+            && (remedy >= Remedy::Delete || self.quorum_has_reserve(tail, write_set.byte_delta))
             && (remedy == Remedy::Operator || self.expect_memory(0).is_ok());
         if fits { Ok(()) } else { Err(refusal) }
     }
@@ -329,78 +331,6 @@ impl Writer {
         certify::check_without_ages(base, tail, request)?;
         self.check_emptyings(REPLICATED, (base, tail), request)?;
         certify::certify(base, tail, Request { footprint, reads, ..request }, self.budget())
-    }
-
-    /// See [`Database::grow_segment`](crate::Database::grow_segment).
-    pub(crate) fn grow_segment(&mut self, wanted: impl FnOnce(u64) -> u64) -> Result<u64, u64> {
-        let before = self.room.segment_bytes();
-        let bytes = self.room.grow(wanted, self.root.used_bytes)?;
-        // Local classes have a tenth of the segment, so they seldom outgrow their addresses.
-        if bytes > before {
-            self.store.region_mut(REPLICATED).take_addresses(self.room.ample_bytes());
-        }
-        Ok(bytes)
-    }
-
-    /// How much replicated classes may use now.
-    pub(crate) fn allowed_bytes(&self) -> u64 {
-        self.room.allowed_bytes(self.root.used_bytes)
-    }
-
-    /// How much memory the database may take now. Other databases of the process may lower it.
-    fn memory_bytes(&self) -> u64 {
-        let others_bytes = quorate_store::opened_bytes().saturating_sub(self.store.opened_bytes());
-        self.room.memory_bytes(self.root.used_bytes, others_bytes)
-    }
-
-    /// Refuses a write if memory is short. Old versions that are still read take memory too.
-    #[inline(always)]
-    fn expect_memory(&mut self, byte_delta: i64) -> Result<(), Refusal> {
-        let memory_bytes = self.memory_bytes();
-        if byte_delta < 0 || self.store.memory().used_bytes <= memory_bytes {
-            return Ok(());
-        }
-        self.find_memory(byte_delta.unsigned_abs(), memory_bytes)
-    }
-
-    #[cold]
-    fn find_memory(&mut self, needed_bytes: u64, allowed_bytes: u64) -> Result<(), Refusal> {
-        // Dropped tables count as used until they are freed, which at once would take too long.
-        // So each write frees more of them than it takes.
-        self.store.clear_rubble(256 + (needed_bytes / 64) as usize);
-        if self.store.has_rubble() {
-            return Ok(());
-        }
-        let live_bytes = self.live_bytes();
-        let old_bytes_max = if needed_bytes == 0 {
-            // The write only changes existing data, so only old versions grow.
-            self.room.ceiling_bytes(allowed_bytes).saturating_sub(live_bytes).max(live_bytes)
-        } else {
-            let full = Refusal::SegmentFull { used_bytes: live_bytes, needed_bytes, allowed_bytes };
-            allowed_bytes.checked_sub(live_bytes).ok_or(full)?
-        };
-        let fits = |memory: Memory| memory.retired_bytes <= old_bytes_max;
-        // Some old versions may have no readers, and nothing else frees them while commits are
-        // refused.
-        if fits(self.store.memory())
-            || fits(self.memory())
-            || self.taps.release_images() && fits(self.memory())
-        {
-            return Ok(());
-        }
-        self.shake_off_workers(old_bytes_max);
-        self.release_idle_readers(old_bytes_max);
-        let memory = self.store.memory();
-        if fits(memory) {
-            return Ok(());
-        }
-        Err(Refusal::SegmentFull { used_bytes: memory.used_bytes, needed_bytes: 0, allowed_bytes })
-    }
-
-    /// The memory that the working state takes, without old versions.
-    fn live_bytes(&self) -> u64 {
-        let memory = self.store.memory();
-        memory.used_bytes - memory.retired_bytes
     }
 
     /// Refuses a transaction that read under an older dictionary: the numbers of classes and
@@ -504,6 +434,9 @@ impl Writer {
         let at = At { index, local_index: None };
         let noted = self.feed.note(at, write_set, self.store.region(REPLICATED));
         let outdated = self.outdated(REPLICATED, write_set);
+        let emptied = self.look_at_emptied(REPLICATED, write_set);
+        let region = self.store.region(REPLICATED);
+        self.versions[REPLICATED].note(index.0, write_set.encoded_bytes, region);
         let headroom_bytes = if is_alone { memory::headroom_bytes(write_set) } else { 0 };
         self.prepare_region(REPLICATED, write_set, headroom_bytes);
         let region = self.store.region_mut(REPLICATED);
@@ -511,6 +444,7 @@ impl Writer {
         step.headroom_bytes = headroom_bytes;
         plant!(self.params, FreeListOrder, step.bug = self.params.bug);
         step.large = Some(&self.large);
+        step.emptied = &emptied;
         assert!(!std::mem::replace(&mut self.is_applying, true), "a write set was applied in part");
         let given = step.run(write_set);
         self.is_applying = false;
@@ -522,8 +456,12 @@ impl Writer {
                 self.root.digest.wrapping_sub(tallies.take_digests(&write_set.emptied));
         }
         let (mut digest, touched) = step.finish(tallies);
+        if !emptied.is_empty() {
+            self.defer_digests(&write_set.emptied, &emptied);
+        }
         let region = self.store.region(REPLICATED);
         if let Some(touched) = touched {
+            let tallies = &mut self.tallies[REPLICATED];
             digest = digest.wrapping_add(self.large.note(touched, region.reader(), tallies));
         }
         self.root.digest = self.root.digest.wrapping_add(digest);

@@ -10,7 +10,11 @@
 //!    snapshots, old versions can grow by one copy of the data at most.
 //!
 //! Images (checkpoints, backups, state transfers) are few and never ended here. Their memory counts
-//! against the limit, but it alone ends no transaction.
+//! against the limit, but it alone ends no transaction and refuses no commit. They are told to
+//! hurry instead.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::Writer;
 
@@ -25,6 +29,29 @@ pub(super) struct Readers {
     ended: u64,
     /// The last result of [`Writer::weigh_readers`], while old versions exceed their limit.
     weighed: Option<Weighed>,
+    /// The last result of [`Writer::weigh_images`].
+    images: Images,
+    pressure: Pressure,
+}
+
+/// Tells the makers of images that old versions pile up, so that they should not rest.
+#[derive(Clone, Debug, Default)]
+pub struct Pressure(Arc<AtomicBool>);
+
+impl Pressure {
+    /// True if old versions have filled a quarter of their room since the newest image began.
+    pub fn is_high(&self) -> bool {
+        self.0.load(Ordering::Relaxed)
+    }
+}
+
+/// The old versions that images keep.
+#[derive(Default)]
+struct Images {
+    versions: Vec<u64>,
+    /// The bytes of all old versions, and the share of these.
+    old_bytes: u64,
+    held_bytes: u64,
 }
 
 #[derive(Clone, Copy)]
@@ -36,7 +63,14 @@ struct Weighed {
 
 impl Readers {
     pub(super) fn new(is_alone: bool) -> Readers {
-        Readers { is_alone, ended: 0, weighed: None }
+        let (images, pressure) = Default::default();
+        Readers { is_alone, ended: 0, weighed: None, images, pressure }
+    }
+
+    /// For an image that begins now.
+    pub(super) fn watch(&self) -> Pressure {
+        self.pressure.0.store(false, Ordering::Relaxed);
+        self.pressure.clone()
     }
 }
 
@@ -55,6 +89,9 @@ impl Writer {
     #[inline(never)]
     fn look_at_readers(&mut self) -> bool {
         let limit_bytes = self.old_bytes_max();
+        if self.store.old_bytes() > self.memory_bytes().saturating_sub(self.live_bytes()) / 4 {
+            self.readers.pressure.0.store(true, Ordering::Relaxed);
+        }
         if self.store.old_bytes() > limit_bytes {
             // A reader may have paused just when it was asked to end.
             self.store.release_paused(self.readers.ended);
@@ -96,6 +133,33 @@ impl Writer {
         let (old_bytes, versions) = (self.store.old_bytes(), self.store.live_versions());
         let is_crowded = old_bytes.saturating_sub(old.held_bytes) > left_bytes;
         Weighed { old_bytes, versions, is_crowded }
+    }
+
+    /// True if old versions stay within `limit_bytes` apart from those that images keep, and the
+    /// machine can hold them all.
+    pub(super) fn fits_without_images(&mut self, limit_bytes: u64) -> bool {
+        let memory = self.store.memory();
+        let most_bytes = self.room.budget().background_bytes().max(2 * memory.live_bytes());
+        memory.used_bytes <= most_bytes
+            && self.weigh_images(limit_bytes).is_some_and(|held_bytes| {
+                self.store.old_bytes().saturating_sub(held_bytes) <= limit_bytes
+            })
+    }
+
+    /// About the bytes that images keep, and rather more; none without images.
+    fn weigh_images(&mut self, limit_bytes: u64) -> Option<u64> {
+        let versions = Some(self.store.held_versions()).filter(|held| !held.is_empty())?;
+        let last = &self.readers.images;
+        // Weighing takes time linear in the old versions, so its result stands for a while.
+        let growth_bytes = self.store.old_bytes().checked_sub(last.old_bytes);
+        let step_bytes = limit_bytes.max(last.held_bytes) / 8;
+        if let Some(bytes) = growth_bytes.filter(|it| *it < step_bytes && last.versions == versions)
+        {
+            return Some(last.held_bytes + bytes);
+        }
+        let held_bytes = self.store.old_versions().held_bytes;
+        self.readers.images = Images { versions, old_bytes: self.store.old_bytes(), held_bytes };
+        Some(held_bytes)
     }
 
     /// Ends the readers of all old versions, as the last means to apply a logged write set.

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use quorate_schema::ClassDef;
 use quorate_store::REGIONS;
 
 use super::{LOCAL, Writer};
@@ -12,7 +13,7 @@ use crate::certify::History;
 use crate::dictionaries::Dictionaries;
 use crate::guest::SwitchedClass;
 use crate::schema_change::{self, NoMemory, Outdated, Plan, Preparation};
-use crate::store::{Given, REPLICATED};
+use crate::store::{ClassView, Given, REPLICATED};
 use crate::write_set::WriteSet;
 use crate::{EvolveError, Index};
 
@@ -98,13 +99,14 @@ impl Writer {
     }
 
     fn is_within(&mut self, limited: Limited) -> bool {
-        let (replicated, local) = (self.allowed_bytes(), self.room.allowed_local_bytes());
+        let (replicated, local) =
+            (self.convertible_bytes(limited), self.room.allowed_local_bytes());
         let mut fits = |number, allowed_bytes: u64| {
             self.prepared_bytes(number) <= allowed_bytes.max(self.used_bytes_in(number))
         };
         match limited {
             Limited::Nothing => true,
-            Limited::Replicated => fits(REPLICATED, most_of(replicated)),
+            Limited::Replicated => fits(REPLICATED, replicated),
             Limited::All => fits(REPLICATED, replicated) && fits(LOCAL, local),
         }
     }
@@ -131,7 +133,25 @@ impl Writer {
 
     /// True if the replicated classes would fit, and leave some room for inserts.
     pub(crate) fn has_room_to_switch(&mut self, plan: &Plan) -> bool {
-        self.would_fit(plan, REPLICATED, most_of(self.allowed_bytes()))
+        self.would_fit(plan, REPLICATED, self.convertible_bytes(Limited::Replicated))
+    }
+
+    /// Refuses a change before it starts, if the data is beyond 65 % of the default limit and would
+    /// grow too much. The memory for a second copy is then not to spare.
+    pub(crate) fn expect_room_to_convert(
+        &mut self,
+        plan: &Plan,
+        limited: Limited,
+    ) -> Result<(), EvolveError> {
+        let fits = limited == Limited::Nothing
+            || !self.room.is_stretched(self.root.used_bytes)
+            || self.would_fit(plan, REPLICATED, self.convertible_bytes(limited));
+        if fits { Ok(()) } else { Err(EvolveError::Memory) }
+    }
+
+    fn convertible_bytes(&self, limited: Limited) -> u64 {
+        let part = if limited == Limited::Replicated { most_of } else { |all| all };
+        self.room.convertible_bytes(self.usage(), part)
     }
 
     /// True if the local classes would stay within their limit.
@@ -153,13 +173,10 @@ impl Writer {
     }
 
     /// Brings the drafts up to date. A commit cannot fail, so without memory they are dropped.
-    /// So they are if it has emptied their class.
     #[cold]
     pub(super) fn follow(&mut self, number: usize, outdated: Outdated, given: &[Given]) {
         let preparation = self.preparation.as_mut().expect("it gave the outdated records");
-        if outdated.is_emptied
-            || preparation.follow((number, self.store.region_mut(number)), outdated, given).is_err()
-        {
+        if preparation.follow((number, self.store.region_mut(number)), outdated, given).is_err() {
             self.abandon_schema_change();
         }
     }
@@ -224,8 +241,13 @@ impl Writer {
     }
 
     fn switch_region(&mut self, preparation: &Preparation, number: usize) {
-        let region = (number, self.store.region_mut(number));
-        self.tallies[number] = preparation.switch(region, &self.tallies[number]);
+        let (region, old) = (self.store.region_mut(number), &self.tallies[number]);
+        let image_bytes = |class: &ClassDef| {
+            ClassView::new(region.reader(), class.id).image_bytes(class, old.of(class.id).bytes)
+        };
+        let image_bytes = Vec::from_iter(self.feed.dictionary().classes().iter().map(image_bytes));
+        self.tallies[number] = preparation.switch((number, region), old, &image_bytes);
+        self.versions[number].forget();
     }
 
     /// Frees dropped tables or else the drafts, as a last means to apply a write set. False if

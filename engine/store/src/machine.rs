@@ -6,6 +6,7 @@
 use std::{
     fs,
     path::{Component, Path},
+    sync::LazyLock,
 };
 
 use quorate_forks::limits;
@@ -14,14 +15,57 @@ use crate::pages::physical_bytes;
 
 /// The memory that this process may take, in bytes; none if the system does not tell.
 pub fn memory_bytes() -> Option<u64> {
-    // No data: settings of the system, which tells them in no other way.
-    least_limit(&|path: &Path| fs::read_to_string(path).ok())
+    least_limit(&read_setting)
 }
 
 /// The memory that this process has taken, in bytes; none if the system does not tell. Shared
 /// memory counts, as in a cgroup. Mapped files do not, as the system can take their pages back.
 pub fn resident_bytes() -> Option<u64> {
     resident_in(&fs::read_to_string("/proc/self/status").ok()?)
+}
+
+/// How much more the hard limits of this process allow, in bytes. A limit that is not set is none.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Left {
+    /// The lowest of the limits.
+    pub(crate) limit_bytes: u64,
+    /// Under `ulimit -d`.
+    pub(crate) data_bytes: Option<u64>,
+    /// Under `ulimit -v`.
+    pub(crate) address_bytes: Option<u64>,
+    /// Until the kernel kills the process, if it is alone in its cgroup.
+    pub(crate) group_bytes: Option<u64>,
+}
+
+/// None without a hard limit. It never asks what other processes have left of the machine.
+pub(crate) fn left_bytes() -> Option<Left> {
+    static OF_GROUP: LazyLock<Option<u64>> = LazyLock::new(|| hard_limit_of_group(&read_setting));
+    let limit_bytes = limits::limit_bytes().into_iter().chain(*OF_GROUP).min()?;
+    let group_bytes = OF_GROUP.and_then(|limit| {
+        let status = read_setting(Path::new("/proc/self/status"))?;
+        let taken = resident_in(&status)? + bytes_in(&status, "VmSwap:").unwrap_or(0);
+        Some(limit.saturating_sub(taken))
+    });
+    let data_bytes = limits::free_data_bytes();
+    Some(Left { limit_bytes, data_bytes, address_bytes: limits::free_address_bytes(), group_bytes })
+}
+
+/// No data: a setting of the system, which tells it in no other way.
+fn read_setting(path: &Path) -> Option<String> {
+    fs::read_to_string(path).ok()
+}
+
+/// The memory and swap at which the kernel kills the group, if that is less than the machine has.
+fn hard_limit_of_group(read: &impl Fn(&Path) -> Option<String>) -> Option<u64> {
+    let machine = read(Path::new("/proc/meminfo"))?;
+    let least = |first, second| limits_of_groups(read, &[first], &[second]).into_iter().min();
+    let memory = least("memory.limit_in_bytes", "memory.max")?;
+    let swap = bytes_in(&machine, "SwapTotal:").unwrap_or(0);
+    // The first version limits the sum, and the second the swap alone.
+    let sums = limits_of_groups(read, &["memory.memsw.limit_in_bytes"], &[]);
+    let swap = limits_of_groups(read, &[], &["memory.swap.max"]).into_iter().fold(swap, u64::min);
+    let limit = sums.into_iter().fold(memory.saturating_add(swap), u64::min);
+    (memory < bytes_in(&machine, "MemTotal:")?).then_some(limit)
 }
 
 fn resident_in(status: &str) -> Option<u64> {
@@ -38,11 +82,17 @@ fn bytes_in(text: &str, label: &str) -> Option<u64> {
 fn least_limit(read: &impl Fn(&Path) -> Option<String>) -> Option<u64> {
     // The file comes first, as some containers show their limit in it. macOS has no such file.
     let of_machine = read(Path::new("/proc/meminfo")).and_then(|text| bytes_in(&text, "MemTotal:"));
-    of_machine.or_else(physical_bytes).into_iter().chain(limits_of_groups(read)).min()
+    // At `memory.high` the kernel reclaims memory or throttles the process, so it counts too.
+    let groups = limits_of_groups(read, &["memory.limit_in_bytes"], &["memory.max", "memory.high"]);
+    of_machine.or_else(physical_bytes).into_iter().chain(groups).min()
 }
 
-/// All limits of the groups that this process is in.
-fn limits_of_groups(read: &impl Fn(&Path) -> Option<String>) -> Vec<u64> {
+/// The limits in these files of the groups that this process is in, for each version of cgroups.
+fn limits_of_groups(
+    read: &impl Fn(&Path) -> Option<String>,
+    first: &[&str],
+    second: &[&str],
+) -> Vec<u64> {
     let read_own = |name| read(Path::new(name)).unwrap_or_default();
     let (mounts, groups) = (read_own("/proc/self/mountinfo"), read_own("/proc/self/cgroup"));
     let mut limits = Vec::new();
@@ -50,10 +100,7 @@ fn limits_of_groups(read: &impl Fn(&Path) -> Option<String>) -> Vec<u64> {
         let Some(group) = groups.lines().find_map(|line| group_in(line, is_second)) else {
             continue;
         };
-        // At `memory.high` the kernel reclaims memory or throttles the process, so it counts as a
-        // limit.
-        let files: &[&str] =
-            if is_second { &["memory.max", "memory.high"] } else { &["memory.limit_in_bytes"] };
+        let files = if is_second { second } else { first };
         // A container may see its own group only, and under another name.
         let below = Path::new(group).strip_prefix(&root).unwrap_or(Path::new(""));
         let is_inside = below.components().all(|part| part != Component::ParentDir);
@@ -111,8 +158,14 @@ pub(crate) fn counts_promises() -> bool {
     limits::limit_bytes().is_some() || limits::locks_memory() || !cfg!(miri) && never_overcommits()
 }
 
+/// [`never_overcommits`] as it was at the first call.
+pub(crate) fn is_strict() -> bool {
+    static IS_STRICT: LazyLock<bool> = LazyLock::new(never_overcommits);
+    *IS_STRICT
+}
+
 /// True if the system promises no more memory than it has.
-pub(crate) fn never_overcommits() -> bool {
+fn never_overcommits() -> bool {
     fs::read_to_string("/proc/sys/vm/overcommit_memory").is_ok_and(|mode| mode.trim() == "2")
 }
 
@@ -165,6 +218,24 @@ mod tests {
         assert_eq!(of(&files), Some(4 * GIB));
         files.push(("/sys/fs/cgroup/shop/api/worker/memory.high", "2147483648\n"));
         assert_eq!(of(&files), Some(2 * GIB));
+    }
+
+    #[test]
+    fn only_a_limit_that_kills_is_hard() {
+        let hard = |swap: &str, settings: &[(&str, &str)]| {
+            hard_limit_of_group(&|path: &Path| match path.to_str()? {
+                "/proc/meminfo" => Some(format!("{}SwapTotal: {swap} kB\n", MACHINE.1)),
+                "/proc/self/mountinfo" => Some("30 23 0:26 / /g rw - cgroup2 cgroup2 rw".into()),
+                "/proc/self/cgroup" => Some("0::/".into()),
+                path => settings.iter().find(|it| it.0 == path).map(|it| it.1.to_owned()),
+            })
+        };
+        let limit = ("/g/memory.max", "4096");
+        assert_eq!(hard("0", &[("/g/memory.high", "4096")]), None);
+        assert_eq!(hard("0", &[("/g/memory.max", "99999999999")]), None);
+        assert_eq!(hard("0", &[limit]), Some(4096));
+        assert_eq!(hard("8", &[limit]), Some(12 << 10));
+        assert_eq!(hard("8", &[limit, ("/g/memory.swap.max", "0")]), Some(4096));
     }
 
     #[test]

@@ -154,7 +154,7 @@ impl Mapping {
 
     fn advise(&self, range: Range<usize>, advice: i32) {
         assert!(range.end <= self.bytes.get(), "{range:?} of {} bytes", self.bytes);
-        // SAFETY: inside of the mapping, and no advice of `system` changes a byte.
+        // SAFETY: inside of the mapping, and no caller gives advice that changes a byte.
         unsafe {
             nix::libc::madvise(self.start.as_ptr().byte_add(range.start), range.len(), advice)
         };
@@ -193,6 +193,24 @@ impl Mapping {
                 self.advise(start..start + HUGE_BYTES, system::COLLAPSE);
             }
         }
+    }
+
+    /// False where the system may refuse a page at its first use, which raises SIGBUS.
+    pub(crate) fn can_make_holes() -> bool {
+        !crate::machine::is_strict()
+    }
+
+    /// Gives the memory of whole pages back, in all processes. False if the system refuses.
+    ///
+    /// # Safety
+    ///
+    /// These are whole pages, and no process refers to them: they become zeros.
+    pub(crate) unsafe fn make_hole(&self, range: Range<usize>) -> bool {
+        assert!(range.end <= self.bytes.get(), "{range:?} of {} bytes", self.bytes);
+        // SAFETY: inside of the mapping, and the caller's promise.
+        let start = unsafe { self.start.as_ptr().byte_add(range.start) };
+        // SAFETY: as above.
+        unsafe { nix::libc::madvise(start, range.len(), system::HOLE) == 0 }
     }
 
     /// Gives the memory and its addresses up.
@@ -259,14 +277,13 @@ fn new_file(bytes: usize) -> io::Result<Arc<Descriptor>> {
 
 #[cfg(target_os = "linux")]
 mod system {
-    use std::sync::LazyLock;
-
     use nix::fcntl::{FallocateFlags, FcntlArg, SealFlag, fallocate, fcntl};
     use nix::sys::memfd::{MFdFlags, memfd_create};
 
     use super::{Descriptor, Range, io};
 
     pub(super) const NO_DUMP: i32 = nix::libc::MADV_DONTDUMP;
+    pub(super) const HOLE: i32 = nix::libc::MADV_REMOVE;
     /// `MADV_COLLAPSE`, from Linux 6.1 on.
     pub(super) const COLLAPSE: i32 = 25;
 
@@ -311,8 +328,8 @@ mod system {
     /// Only a system that promises no more memory than it has refuses a page at its first use.
     /// Elsewhere, allocating ahead would take memory that may never be needed.
     pub(super) fn promise(file: &Descriptor, range: Range<usize>) -> io::Result<()> {
-        static IS_STRICT: LazyLock<bool> = LazyLock::new(crate::machine::never_overcommits);
-        if *IS_STRICT && !range.is_empty() { allocate(file, range) } else { Ok(()) }
+        let is_needed = crate::machine::is_strict() && !range.is_empty();
+        if is_needed { allocate(file, range) } else { Ok(()) }
     }
 }
 
@@ -323,6 +340,7 @@ mod system {
 
     pub(super) use {self::allocate as promise, nix::libc::MADV_NORMAL as COLLAPSE};
     pub(super) const NO_DUMP: i32 = COLLAPSE;
+    pub(super) const HOLE: i32 = COLLAPSE;
 
     pub(super) fn create() -> io::Result<Descriptor> {
         Err(io::Error::new(io::ErrorKind::Unsupported, "sharing memory with workers needs Linux"))

@@ -143,48 +143,43 @@ mod mapped {
         /// Fails unless the program could allocate `spare` bytes after `more` are opened. Those
         /// have their addresses already, so they must not count against `ulimit -v` again.
         fn expect_spare(more: usize, spare: usize) -> io::Result<()> {
-            static IS_STRICT: LazyLock<bool> = LazyLock::new(crate::machine::never_overcommits);
             let is_limited = |(soft, _)| soft != RLIM_INFINITY;
-            let counts_opened =
-                *IS_STRICT || getrlimit(Resource::RLIMIT_DATA).is_ok_and(is_limited);
+            let counts_opened = crate::machine::is_strict()
+                || getrlimit(Resource::RLIMIT_DATA).is_ok_and(is_limited);
             let is_both = counts_opened && super::has_addresses((more + spare) as u64);
             Pages::map(if is_both { more + spare } else { spare }, WRITABLE).map(drop)
         }
 
         /// The size of a small page, if the system takes memory back when it is told to.
         #[inline]
-        pub(crate) fn released_page_bytes(&self) -> Option<usize> {
+        pub(crate) fn released_page_bytes() -> Option<usize> {
             // SAFETY: `sysconf` takes a number and touches no memory of ours.
             static BYTES: LazyLock<i64> = LazyLock::new(|| unsafe { sysconf(_SC_PAGESIZE) } as _);
             usize::try_from(*BYTES).ok().filter(|_| cfg!(target_os = "linux"))
         }
 
-        /// Gives the memory of whole pages back, unless the program has locked it.
+        /// Gives the memory of whole pages back. False if the program has locked it.
         ///
         /// # Safety
         ///
-        /// Nothing refers to these bytes: they become zeros.
-        pub(crate) unsafe fn release(&self, bytes: Range<usize>) {
-            // The system would round a length up, into the bytes of a neighbour.
-            let is_whole = |page: usize| (bytes.start | bytes.end).is_multiple_of(page);
-            assert!(self.released_page_bytes().is_some_and(is_whole), "{bytes:?} are no pages");
+        /// These are whole pages, and nothing refers to them: they become zeros.
+        pub(crate) unsafe fn release(&self, bytes: Range<usize>) -> bool {
             assert!(bytes.end <= self.bytes.get(), "{bytes:?} of {}", self.bytes);
-            // SAFETY: whole pages of the mapping, and the caller's promise.
-            let _ = unsafe {
-                madvise(self.start.byte_add(bytes.start), bytes.len(), MmapAdvise::MADV_DONTNEED)
-            };
+            let advice = MmapAdvise::MADV_DONTNEED;
+            // SAFETY: inside of the mapping, and the caller's promise.
+            unsafe { madvise(self.start.byte_add(bytes.start), bytes.len(), advice) }.is_ok()
         }
 
-        /// Stops or resumes the use of huge pages. The system would fill released pages again in
-        /// the background, to make huge pages of them.
-        pub(crate) fn allow_huge(&self, _is_allowed: bool) {
+        /// Stops or resumes the use of huge pages for the first `bytes`. The system would fill
+        /// released pages again in the background, to make huge pages of them.
+        pub(crate) fn allow_huge(&self, _is_allowed: bool, _bytes: usize) {
             #[cfg(target_os = "linux")]
-            if let Some(Huge { from, .. }) = self.huge {
+            if let Some(Huge { from, .. }) = self.huge.filter(|huge| huge.from < _bytes) {
                 use MmapAdvise::{MADV_HUGEPAGE, MADV_NOHUGEPAGE};
                 let advice = if _is_allowed { MADV_HUGEPAGE } else { MADV_NOHUGEPAGE };
+                let end = self.good_end(_bytes).min(self.bytes.get());
                 // SAFETY: inside of the mapping, and it says only how memory is to be given.
-                let _ =
-                    unsafe { madvise(self.start.byte_add(from), self.bytes.get() - from, advice) };
+                let _ = unsafe { madvise(self.start.byte_add(from), end - from, advice) };
             }
         }
     }
@@ -292,16 +287,18 @@ mod interpreted {
             Ok(())
         }
 
-        pub(crate) fn released_page_bytes(&self) -> Option<usize> {
+        pub(crate) fn released_page_bytes() -> Option<usize> {
             None
         }
 
         /// # Safety
         ///
         /// It does nothing.
-        pub(crate) unsafe fn release(&self, _: std::ops::Range<usize>) {}
+        pub(crate) unsafe fn release(&self, _: std::ops::Range<usize>) -> bool {
+            false
+        }
 
-        pub(crate) fn allow_huge(&self, _: bool) {}
+        pub(crate) fn allow_huge(&self, _: bool, _: usize) {}
     }
 
     impl Drop for Pages {

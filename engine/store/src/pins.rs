@@ -427,9 +427,11 @@ impl<V> Head<V> {
     /// [`Head::reclaim`] frees them, unless other readers have them pinned.
     pub fn release_paused(&mut self, last: u64) {
         let old = &self.versions[..self.versions.partition_point(|(number, _)| *number <= last)];
+        let mut old = Vec::from_iter(old.iter().map(|(_, version)| version.as_ptr()));
+        old.sort_unstable();
         self.publisher.slots.for_each(&mut |slot, pinned| {
             let version = version_in(pinned);
-            if pinned != version && old.iter().any(|(_, old)| old.as_ptr() == version) {
+            if pinned != version && old.binary_search(&version).is_ok() {
                 // If this fails, the reader has resumed or ended meanwhile.
                 let (won, lost) = (Ordering::AcqRel, Ordering::Relaxed);
                 let _ = slot.pinned.compare_exchange(pinned, null_mut(), won, lost);
@@ -454,10 +456,12 @@ impl<V> Head<V> {
     /// The numbers of the newest version and of those that this process has pinned, ascending.
     pub(crate) fn needed_here(&self) -> Vec<u64> {
         let needed = self.needed();
-        let here = self.versions.iter().filter(|(_, version)| needed.contains(&version.as_ptr()));
+        let here =
+            self.versions.iter().filter(|(_, it)| needed.binary_search(&it.as_ptr()).is_ok());
         here.map(|(number, _)| *number).collect()
     }
 
+    /// The newest version and those that this process has pinned, in order of their addresses.
     fn needed(&self) -> Vec<*mut V> {
         let mut needed = vec![self.publisher.newest.load(Ordering::Relaxed)];
         self.publisher.slots.for_each(&mut |_, pinned| {
@@ -465,6 +469,7 @@ impl<V> Head<V> {
                 needed.push(version_in(pinned));
             }
         });
+        needed.sort_unstable();
         needed
     }
 
@@ -482,8 +487,9 @@ impl<V> Head<V> {
         let needed = self.needed();
         live.clear();
         foreign(live);
+        live.sort_unstable();
         let is_over = |(number, version): &mut (u64, NonNull<V>)| {
-            !needed.contains(&version.as_ptr()) && !live.contains(number)
+            needed.binary_search(&version.as_ptr()).is_err() && live.binary_search(number).is_err()
         };
         // SAFETY: made by `Box`; no slot has it, and a reader that is about to write it into one
         // will see that it is not the newest.

@@ -4,8 +4,8 @@
 //! (position to id). A node has no header that readers need, so a lookup touches one line a level,
 //! and of a million entries only the last level misses the cache.
 //!
-//! It never shrinks: places are used again, and an empty one costs 4 bytes. Invariant: an absent
-//! key reads as 0, whether there is a node for it or not.
+//! [`Radix::remove`] frees the nodes that become empty, so a walk costs what is there now. The
+//! number of levels never falls. Invariant: an absent key reads as 0, with or without a node.
 //!
 //! It knows no mark. The user of [`Radix::append`] keeps one, and checks it before every read.
 #![allow(unsafe_code)]
@@ -182,8 +182,15 @@ impl Radix {
         old
     }
 
-    /// [`Radix::set`] of a key above all that were ever set. It copies no node, so readers must
-    /// never ask for a key above the greatest of their version: see `mark`.
+    /// Takes the value of a key that has one, and frees the nodes that have none left.
+    pub(crate) fn remove(&mut self, space: &mut Space, key: u64) -> u32 {
+        debug_assert!(self.holds(key), "key {key} is beyond {} levels", self.levels);
+        self.root = own(space, self.root);
+        remove_below(space, self.root, self.levels - 1, key)
+    }
+
+    /// [`Radix::set`] of a key above all that were ever set. As a rule it copies no node, so readers
+    /// must never ask for a key above the greatest of their version: see `mark`.
     pub(crate) fn append(&mut self, space: &mut Space, key: u64, value: u32) {
         self.reach(space, key);
         let mut at = self.root;
@@ -191,7 +198,11 @@ impl Radix {
             let slot = slot_of(key, level);
             let mut below = Address(node(space.segment(), at).slots[slot].load());
             if below.is_none() {
-                // The greatest earlier key has its nodes, so all keys of this one are above it.
+                if !key.is_multiple_of(1 << (level * BITS)) {
+                    // The node may have been removed, and readers may ask for its lower keys.
+                    self.set_within(space, key, value);
+                    return;
+                }
                 below = create(space);
                 node(space.segment(), at).slots[slot].store(below.0);
             }
@@ -263,6 +274,19 @@ impl Radix {
         None
     }
 
+    /// Shows the keys that [`Radix::set`] has given a value in `version` or later, and others in
+    /// the same nodes. Only for the writer.
+    pub(crate) fn each_set_since(
+        &self,
+        space: &Space,
+        version: u64,
+        show: &mut impl FnMut(u64, u32),
+    ) {
+        if let Some(level) = self.levels.checked_sub(1) {
+            each_below(space, (self.root, level, 0), version, show);
+        }
+    }
+
     /// The last key up to `to` that has a value, with it.
     pub(crate) fn last_to(&self, segment: &Segment, to: u64) -> Option<(u64, u32)> {
         if self.levels == 0 {
@@ -295,6 +319,48 @@ impl Radix {
             }
         }
         None
+    }
+}
+
+/// [`Radix::remove`] in a node that is owned.
+fn remove_below(space: &mut Space, at: Address, level: u32, key: u64) -> u32 {
+    let slot = slot_of(key, level);
+    let value = edit(space, at).slots[slot].load();
+    if level == 0 {
+        edit(space, at).slots[slot].set(0);
+        return value;
+    }
+    assert!(value != 0, "key {key} has no value");
+    let below = own(space, Address(value));
+    let value = remove_below(space, below, level - 1, key);
+    // The nearest slots come first, as they are the most likely to be used.
+    let (slots, emptied) = (&node(space.segment(), below).slots, slot_of(key, level - 1));
+    let is_empty = (0..WAYS).all(|distance| slots[emptied ^ distance].load() == 0);
+    if is_empty {
+        space.retire(below, Node::UNITS);
+    }
+    edit(space, at).slots[slot].set(if is_empty { 0 } else { below.0 });
+    value
+}
+
+/// [`Radix::each_set_since`] for a node, with its level and its first key.
+fn each_below(
+    space: &Space,
+    (at, level, first): (Address, u32, u64),
+    version: u64,
+    show: &mut impl FnMut(u64, u32),
+) {
+    let Node { birth, slots, .. } = node(space.segment(), at);
+    if *birth < version {
+        return;
+    }
+    for (slot, value) in (0..).zip(slots) {
+        let key = first | slot << (level * BITS);
+        match (value.load(), level.checked_sub(1)) {
+            (0, _) => {}
+            (value, None) => show(key, value),
+            (below, Some(level)) => each_below(space, (Address(below), level, key), version, show),
+        }
     }
 }
 

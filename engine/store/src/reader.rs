@@ -63,6 +63,11 @@ impl<'s> Reader<'s> {
         self.tables[table].records.get_to_change(self.segment, id)
     }
 
+    /// Prefetches the records with these ids, for all at once. Any ids are harmless.
+    pub fn prefetch_records(&self, table: usize, ids: &[u64]) {
+        self.tables[table].records.prefetch_many(self.segment, ids);
+    }
+
     /// The first record from `id` on.
     pub fn record_from(&self, table: usize, id: u64) -> Option<(u64, Stored<'s>)> {
         self.tables[table].records.next_from(self.segment, id)

@@ -270,9 +270,27 @@ impl Region {
     }
 
     /// The memory it takes. Drafts do not count as used.
+    #[inline]
     pub fn memory(&self) -> Memory {
         let memory = self.space.memory();
-        Memory { used_bytes: memory.used_bytes - self.aside.used_bytes, ..memory }
+        let used_bytes = memory.used_bytes - self.aside.used_bytes;
+        Memory {
+            used_bytes,
+            retired_bytes: memory.retired_bytes + self.rubble.waiting_bytes(),
+            dropped_bytes: self.rubble.dropped_bytes(),
+            ..memory
+        }
+    }
+
+    /// All memory that it holds: objects, drafts, free places, and its lists of those.
+    pub fn resident_bytes(&self) -> u64 {
+        self.space.resident_bytes() + self.space.list_bytes()
+    }
+
+    /// How much more its tables may take before a hard limit of the process is near: `ulimit -d`,
+    /// `ulimit -v` or a cgroup's. None without such a limit. Asks the system.
+    pub fn room_bytes(&mut self) -> Option<u64> {
+        self.space.room_bytes()
     }
 
     fn is_changing(&self) -> bool {

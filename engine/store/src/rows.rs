@@ -32,6 +32,7 @@ mod by_place;
 mod listed;
 mod quick;
 mod runs;
+mod written;
 
 use std::ops::Range;
 
@@ -310,6 +311,19 @@ impl Rows {
         }
         segment.prefetch(spot.page, 0);
         self.prefetch_row(segment, spot);
+    }
+
+    /// Prefetches many records in rounds, so that the loads of each round overlap.
+    pub(crate) fn prefetch_many(&self, segment: &Segment, ids: &[u64]) {
+        if self.bundles.are_used() {
+            return self.bundles.prefetch_many(segment, ids);
+        }
+        ids.iter().for_each(|id| _ = self.prefetch_spot(segment, *id));
+        ids.iter().for_each(|id| self.prefetch(segment, self.spot(segment, *id)));
+        if self.longest_bytes as usize == ROW_MIN {
+            let outers = ids.iter().filter_map(|id| outer_of(self.row(segment, *id)?));
+            outers.for_each(|(outer, _)| segment.prefetch(outer, 0));
+        }
     }
 
     /// Prefetches the slot of an id in the page table. Gives its node, for [`Rows::spot_in`].
@@ -620,7 +634,7 @@ impl Rows {
         }
         let old = head(space.segment(), page);
         if old.held == 0 {
-            self.pages.set(space, id / PLACES as u64, 0);
+            self.pages.remove(space, id / PLACES as u64);
             return self.retire(space, page, old);
         }
         let mut rows = self.measure(space.segment(), page);

@@ -37,6 +37,11 @@ pub fn opened_bytes() -> u64 {
     OPENED_BYTES.load(Ordering::Relaxed)
 }
 
+/// The memory to leave for the rest of the program when a segment has `opened_bytes`.
+pub(crate) fn spare_beside(opened_bytes: u64) -> u64 {
+    (opened_bytes / 8).clamp(4 << 20, 64 << 20)
+}
+
 /// The start of an object, in units from the start of its segment. 0 is no object.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, FromBytes, IntoBytes, Immutable,
@@ -128,11 +133,8 @@ impl Segment {
     /// Lets the first `wanted` units be used, and perhaps more, instead of the first `opened`.
     /// Gives how many it is now; none if the system does not promise the memory.
     pub(crate) fn grow(&self, opened: u32, wanted: u32) -> Option<u32> {
-        /// Memory to leave for the rest of the program: an eighth as much, within these bounds.
-        const SPARE_BYTES: (usize, usize) = (4 << 20, 64 << 20);
         let before = opened as usize * UNIT_BYTES;
-        let spare = (before / 8).clamp(SPARE_BYTES.0, SPARE_BYTES.1);
-        let spare = crate::loading::spare(spare as u64) as usize;
+        let spare = crate::loading::spare(spare_beside(before as u64)) as usize;
         let open = |wanted: u32| {
             let (wanted, most) = (wanted as usize * UNIT_BYTES, self.units as usize * UNIT_BYTES);
             let opened = match &self.backing {
@@ -201,32 +203,35 @@ impl Segment {
     }
 
     /// The size of the pages that [`Segment::release`] takes; none if it can release nothing.
-    /// Shared memory keeps its pages, since filling a hole again could raise SIGBUS.
     #[inline]
     pub(crate) fn released_page_bytes(&self) -> Option<usize> {
-        match &self.backing {
-            Backing::Private(pages) => pages.released_page_bytes(),
-            Backing::Shared(_) => None,
-        }
+        let can_release = !self.is_shared() || Mapping::can_make_holes();
+        Pages::released_page_bytes().filter(|_| can_release)
     }
 
-    /// Gives the memory of whole pages back to the system. They stay opened.
+    /// Gives the memory of whole pages back to the system. They stay opened. False if it refuses,
+    /// as it does for locked memory.
     ///
     /// # Safety
     ///
     /// They hold no object, not even one that only old versions can see.
-    pub(crate) unsafe fn release(&self, bytes: std::ops::Range<usize>) {
+    pub(crate) unsafe fn release(&self, bytes: std::ops::Range<usize>) -> bool {
         assert!(bytes.end as u64 <= self.opened_bytes(), "{bytes:?} are not opened");
-        if let Backing::Private(pages) = &self.backing {
-            // SAFETY: nothing refers to them, says the caller.
-            unsafe { pages.release(bytes) };
+        // The system would round a length up, into the bytes of a neighbour.
+        let is_whole = |page: usize| (bytes.start | bytes.end).is_multiple_of(page);
+        assert!(self.released_page_bytes().is_some_and(is_whole), "{bytes:?} are no pages");
+        match &self.backing {
+            // SAFETY: whole pages to which nothing refers, says the caller.
+            Backing::Private(pages) => unsafe { pages.release(bytes) },
+            // SAFETY: as above. The versions that workers pin count as old versions too.
+            Backing::Shared(mapping) => unsafe { mapping.make_hole(bytes) },
         }
     }
 
     /// See [`Pages::allow_huge`].
-    pub(crate) fn allow_huge_pages(&self, is_allowed: bool) {
+    pub(crate) fn allow_huge_pages(&self, is_allowed: bool, units: u32) {
         if let Backing::Private(pages) = &self.backing {
-            pages.allow_huge(is_allowed);
+            pages.allow_huge(is_allowed, units as usize * UNIT_BYTES);
         }
     }
 

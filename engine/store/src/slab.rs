@@ -1,5 +1,5 @@
-//! Which parts of a segment are free: size classes with a stack of free places each, and fresh
-//! memory from which everything is cut first.
+//! Which parts of a segment are free: a stack of free places for each size class, a pool, and fresh
+//! memory that was never used.
 //!
 //! ```text
 //!   0        next         end = opened          units of the segment
@@ -7,26 +7,28 @@
 //!                                                      then eight to each doubling
 //! ```
 //!
-//! The stacks are kept outside of the segment, so free memory is not touched. The place freed last,
-//! which is still in the cache, is reused first. A class gives no memory to another class until an
-//! eighth of the segment, at most 256 MiB, has been used. From then on, objects are cut from larger
-//! free places while more is free than used, and neighbours are joined now and then. Otherwise
-//! changing sizes would scatter the live objects over the whole segment, leaving no room for a
-//! large one. When fresh memory runs out, [`Slab::ensure`] uses a larger free place as fresh
-//! memory, and joins neighbours if there is none.
+//! A freed place goes on the stack of its class, so the place freed last, which is still in the
+//! cache, is reused first. A class without places takes some from the `pool`, where neighbours are
+//! joined. If the pool has none either, the stacks are drained into it, down to a sixteenth of the
+//! used memory. Only then is fresh memory used. So memory follows the data, however its sizes
+//! change. All lists are outside of the segment, so free memory is not touched.
 //!
-//! A large draft spares fresh memory from the start. It is often a copy of a table with longer
-//! records, and each such copy would leave the memory of the one before unused.
+//! Only whole pages can go back to the system, so objects that die together should stand together.
+//! Hence a class that is still growing keeps its places, nodes of indexes get fresh memory in
+//! stretches of their own, and the copy of a table stays out of the gaps of the original.
 //!
-//! A region that has shrunk gives the memory of its free places back: see `trim`.
+//! Only fresh memory can be promised. When it runs out, [`Slab::ensure`] uses a range of the pool as
+//! fresh memory. `trim` gives free memory back to the system.
 //!
-//! Invariants: each unit behind the first ones is in exactly one object, one free place, or fresh;
-//! after `ensure(n)` objects of `n` units together can be taken without asking again.
+//! Invariants: each unit behind the first ones is in exactly one object, one free place, the pool,
+//! or fresh; after `ensure(n)` objects of `n` units together can be taken without asking again.
 
-mod joining;
+mod pool;
 mod trim;
 
 use crate::segment::{Address, UNIT_BYTES};
+use pool::Pool;
+pub(crate) use trim::Effort;
 use trim::Trim;
 
 /// The first units stay empty: address 0 is no object, and the next ones start a cache line.
@@ -35,21 +37,31 @@ const FIRST: u32 = 4;
 /// A line of the cache, in units.
 const LINE: u32 = 4;
 
-/// Objects of whole lines of this size or more start at a line.
+/// Objects of whole lines of this size or more start at a line, if there is room for that.
 const ALIGNED: u32 = 32;
 
 const SMALL: u32 = 128;
 const SMALL_POWER: u32 = SMALL.ilog2();
 
-/// However much there may be, a small database does not go through all of it: 256 MiB.
-const SPARING_FROM_MAX: u32 = (256 << 20) / UNIT_BYTES as u32;
+const MIB_UNITS: u64 = (1 << 20) / UNIT_BYTES as u64;
 
-/// Sorting more free places than this would stop the writer, so they are joined range by range.
-const JOINED_AT_ONCE: usize = 1 << 16;
-const JOINED_RANGE: u32 = (16 << 20) / UNIT_BYTES as u32;
+/// The stacks may always hold this much, which is more than small commits free between reclaims.
+const STACKED_UNITS_MIN: u64 = 2 * MIB_UNITS;
 
-/// How many free places may be passed over in joining, for each unit cut from fresh memory.
-const PLACES_PER_CUT: usize = 16;
+/// They never keep more than this, so that they do not grow with the tables.
+const STACKED_UNITS_MAX: u64 = 32 * MIB_UNITS;
+
+/// The places that are drained at once: some tens of microseconds.
+const DRAINED_PLACES: usize = 256;
+
+/// A class takes places of 8 KiB together from the pool, so that one search serves for many.
+const REFILL_UNITS: u32 = 512;
+
+/// A stretch of 256 KiB for nodes of indexes, and the shortest run of the pool that a copy takes.
+const STRETCH_UNITS: u32 = 1 << 14;
+
+/// The sizes of the buckets of hash indexes and of the nodes of trees.
+const INDEX_UNITS: [u32; 2] = [32, 64];
 
 /// All classes: 128 small ones, and eight to each doubling up to 2^32 units.
 const CLASSES: usize = (SMALL + (32 - SMALL_POWER) * 8) as usize;
@@ -57,39 +69,33 @@ const CLASSES: usize = (SMALL + (32 - SMALL_POWER) * 8) as usize;
 /// See the module.
 #[derive(Debug)]
 pub(crate) struct Slab {
-    free: Vec<Vec<u32>>,
-    free_units: u64,
+    stacks: Vec<Vec<u32>>,
+    stacked_units: u64,
+    /// The class whose stack is drained next.
+    drained_class: usize,
+    /// The units that classes without places have asked for, and their sum at each one's last time.
+    cut_units: u64,
+    cut_at: Vec<u64>,
+    /// No class was idle at the last look, so the next waits until `cut_units` is this much.
+    drain_from: u64,
+    /// Set while a table is copied.
+    is_copying: bool,
+    pool: Pool,
     used_units: u64,
-    /// Fresh memory: all behind the objects that is opened, or later a large free place.
+    /// Fresh memory: all behind the objects that is opened, or later a range from the pool.
     next: u32,
     end: u32,
     /// The number of usable units of the segment.
     opened: u32,
     /// The farthest that was ever given out. A move to another segment copies no more.
     touched: u32,
-    /// From here on larger free places come before fresh memory.
-    sparing_from: u32,
-    /// They do so anyway, unless little is free.
-    pub(crate) is_sparing: bool,
-    /// The number of places after `joining`, until they are used up. The slab is sparing meanwhile.
-    left_by_joining: Option<usize>,
     /// A promise has failed since memory was last opened. Only fresh memory can be promised, so
     /// any free place comes before it.
     is_short: bool,
-    /// Units cut from fresh memory since neighbours were joined.
-    cut_units: u64,
-    /// With more `cut_units` than this, the free places are counted again.
-    count_behind: u64,
-    /// The start of the next range in which neighbours are joined.
-    join_from: u32,
-    /// Units given back since joining neighbours did not help; none if it never was in vain.
-    given_since_vain: Option<u64>,
     /// The units that `ensure` promised last, and the units taken since then less those given back.
     promised_units: u64,
     drawn_units: u64,
-    /// The most units that were used since the last trim.
-    peak_units: u64,
-    trim: Option<Box<Trim>>,
+    trim: Trim,
 }
 
 /// The smallest class whose objects have at least this number of units.
@@ -121,58 +127,83 @@ pub(crate) fn taken_by(units: u32) -> u32 {
     if units <= SMALL { units } else { units_of(class_of(units)) }
 }
 
-/// Ranges of units, by start and length, with neighbours made one.
-fn joined(mut places: Vec<(u32, u32)>) -> Vec<(u32, u32)> {
-    places.sort_unstable();
-    let mut joined: Vec<(u32, u32)> = Vec::new();
-    for (start, units) in places.into_iter().filter(|(_, units)| *units > 0) {
-        match joined.last_mut() {
-            Some((before, length)) if *before + *length == start => *length += units,
-            _ => joined.push((start, units)),
-        }
-    }
-    joined
+/// The first unit from `start` on at which an object of this size should begin.
+#[inline]
+fn aligned(start: u32, units: u32) -> Option<u32> {
+    let is_aligned = units >= ALIGNED && units.is_multiple_of(LINE);
+    start.checked_next_multiple_of(if is_aligned { LINE } else { 1 })
 }
 
 impl Slab {
     /// A slab for a segment of this number of units, none of which can be used yet.
     pub(crate) fn new(units: u32) -> Slab {
         Slab {
-            free: vec![Vec::new(); CLASSES],
-            free_units: 0,
+            stacks: vec![Vec::new(); CLASSES],
+            stacked_units: 0,
+            drained_class: 0,
+            cut_units: 0,
+            cut_at: vec![0; CLASSES],
+            drain_from: 0,
+            is_copying: false,
+            pool: Pool::default(),
             used_units: 0,
             next: FIRST.min(units),
             end: FIRST.min(units),
             opened: FIRST.min(units),
             touched: FIRST.min(units),
-            sparing_from: (units / 8).min(SPARING_FROM_MAX),
-            is_sparing: false,
-            left_by_joining: None,
             is_short: false,
-            cut_units: 0,
-            count_behind: 0,
-            join_from: 0,
-            given_since_vain: None,
             promised_units: 0,
             drawn_units: 0,
-            peak_units: 0,
-            trim: None,
+            trim: Trim::default(),
         }
     }
 
     /// Units in objects.
+    #[inline]
     pub(crate) fn used_units(&self) -> u64 {
         self.used_units
     }
 
-    /// Units in free places.
+    /// Units in free places and in the pool.
     pub(crate) fn free_units(&self) -> u64 {
-        self.free_units
+        self.stacked_units + self.pool.units()
     }
 
     /// Units that were in an object at some time: about the most that the system ever gave.
+    #[inline]
     pub(crate) fn touched_units(&self) -> u32 {
         self.touched
+    }
+
+    /// Units whose memory went back to the system.
+    #[inline]
+    pub(crate) fn released_units(&self) -> u64 {
+        self.pool.released_units()
+    }
+
+    /// Units that have memory, with an object or not.
+    #[inline]
+    pub(crate) fn resident_units(&self) -> u64 {
+        u64::from(self.touched) - self.released_units()
+    }
+
+    /// The memory of its own lists.
+    pub(crate) fn own_bytes(&self) -> u64 {
+        let places: usize = self.stacks.iter().map(Vec::capacity).sum();
+        (places * size_of::<u32>() + self.pool.own_bytes()) as u64
+    }
+
+    /// Free units that are known to take objects of any size.
+    pub(crate) fn joined_units(&mut self) -> u64 {
+        u64::from(self.pool.longest()) + u64::from(self.fresh_units())
+    }
+
+    /// The segment was copied, so all that was touched has memory again.
+    pub(crate) fn note_copy(&mut self) {
+        if self.released_units() > 0 {
+            self.pool.forget_releases();
+            self.ask_for_trim();
+        }
     }
 
     /// Units that can be cut without a search.
@@ -196,7 +227,7 @@ impl Slab {
         let start = if self.end == self.opened { self.next } else { self.opened };
         let wanted = u64::from(start).saturating_add(units);
         // If there are too few behind the others, free places may make up for it.
-        let free = self.free_units + u64::from(fresh) + u64::from(all - self.opened);
+        let free = self.free_units() + u64::from(fresh) + u64::from(all - self.opened);
         let can_be = wanted <= u64::from(all) || free >= units;
         can_be.then(|| u32::try_from(wanted).unwrap_or(all).min(all))
     }
@@ -216,16 +247,15 @@ impl Slab {
     #[inline(always)]
     pub(crate) fn take(&mut self, units: u32) -> Option<Address> {
         let (class, units) = (class_of(units), taken_by(units));
-        let at = match self.free[class].pop() {
+        let at = match self.stacks[class].pop() {
             Some(at) => {
-                self.free_units -= u64::from(units);
+                self.stacked_units -= u64::from(units);
                 self.touch(at + units);
                 Address(at)
             }
             None => self.cut(units)?,
         };
         self.used_units += u64::from(units);
-        self.peak_units = self.peak_units.max(self.used_units);
         if cfg!(debug_assertions) {
             // Without this check a wrong promise would go unnoticed while memory is plentiful.
             self.drawn_units += u64::from(units);
@@ -235,78 +265,139 @@ impl Slab {
         Some(at)
     }
 
-    /// Fresh places for `count` small objects, one behind the other, which are given back one by
-    /// one. None if so much is free that it should be used first.
+    /// Places for `count` small objects, one behind the other, which are given back one by one.
+    /// None if so much is free in small pieces that it should be used first.
     pub(crate) fn take_run(&mut self, units: u32, count: u32) -> Option<Address> {
-        const FEW_UNITS: u64 = (4 << 20) / UNIT_BYTES as u64;
+        const FEW_UNITS: u64 = 4 * MIB_UNITS;
         assert!(units <= SMALL, "objects of {units} units do not fill their places");
         let all = units * count;
-        if self.free_units > FEW_UNITS + self.used_units / 16
-            || self.is_scattered()
-            || self.is_short
+        let start = if let Some(start) = self.find_in_pool(all) {
+            self.pool.remove(start..start + all);
+            self.touch(start + all);
+            Address(start)
+        } else if self.is_short
+            || !self.is_copying && self.free_units() > FEW_UNITS + self.used_units / 16
         {
             return None;
-        }
-        self.fresh(all)?;
+        } else {
+            self.cut_fresh(all)?
+        };
+        self.note_cut(units, all);
         self.used_units += u64::from(all);
-        self.peak_units = self.peak_units.max(self.used_units);
         self.drawn_units += u64::from(all);
-        self.cut(all)
+        Some(start)
     }
 
     /// A place for an object of a class without free ones.
     #[inline(never)]
     fn cut(&mut self, units: u32) -> Option<Address> {
-        self.end_trim_if_grown();
-        if (self.is_short || self.is_scattered())
-            && let Some(at) = self.cut_free_place(units)
-        {
-            return Some(at);
+        let slack_units = STACKED_UNITS_MIN + self.used_units / 16;
+        self.note_cut(units, units);
+        if (self.stacked_units > slack_units || self.is_short) && self.pool.longest() < units {
+            // The longer the object, the more fresh memory is at stake.
+            let most = DRAINED_PLACES.max(units as usize / 4);
+            if self.is_short {
+                self.drain(most);
+            } else if self.cut_units >= self.drain_from && self.drain_idle(most, slack_units) == 0 {
+                self.drain_from = self.cut_units + u64::from(STRETCH_UNITS);
+            }
         }
-        let (start, end) = match self.fresh(units) {
-            Some(place) => place,
-            // More than was promised, or the promise is wrong: stopping is worse than looking.
-            None => self.make_room(2 * u64::from(units)).then(|| self.fresh(units))??,
-        };
-        self.cut_units += u64::from(units);
-        self.left_by_joining
-            .take_if(|_| self.trim.is_none() && self.free_units <= self.used_units / 16);
+        if self.pool.longest() >= units
+            && let Some(start) = self.find_in_pool(units)
+        {
+            return self.refill(start, units);
+        }
+        if INDEX_UNITS.contains(&units) && self.has_stretch() {
+            return self.cut_stretch(units);
+        }
+        // More than was promised, or the promise is wrong: stopping is worse than looking.
+        self.cut_fresh(units)
+            .or_else(|| self.make_room(2 * u64::from(units)).then(|| self.cut_fresh(units))?)
+    }
+
+    #[inline]
+    fn note_cut(&mut self, units: u32, all_units: u32) {
+        self.cut_units += u64::from(all_units);
+        self.cut_at[class_of(units)] = self.cut_units;
+    }
+
+    /// True if a stretch is a small part of the region, and leaves the promised memory.
+    fn has_stretch(&self) -> bool {
+        let units = u64::from(STRETCH_UNITS);
+        self.used_units > 32 * units
+            && !self.is_short
+            && u64::from(self.fresh_units()) > self.promised_units + 2 * units
+    }
+
+    /// Divides a stretch of fresh memory into places of this size, and takes the first.
+    #[cold]
+    fn cut_stretch(&mut self, units: u32) -> Option<Address> {
+        let start = self.cut_fresh(STRETCH_UNITS)?;
+        let others = (1..STRETCH_UNITS / units).rev().map(|number| start.0 + number * units);
+        self.stacks[class_of(units)].extend(others);
+        self.stacked_units += u64::from(STRETCH_UNITS - units);
+        self.note_cut(units, STRETCH_UNITS);
+        Some(start)
+    }
+
+    /// Says whether the next objects are the copy of a table. Takes under a millisecond.
+    pub(crate) fn set_copying(&mut self, is_copying: bool) {
+        self.is_copying = is_copying;
+        if is_copying && self.stacked_units > STACKED_UNITS_MIN {
+            self.drain(16 * DRAINED_PLACES);
+        }
+    }
+
+    #[inline]
+    fn cut_fresh(&mut self, units: u32) -> Option<Address> {
+        let start = aligned(self.next, units)?;
+        let end = start.checked_add(units).filter(|end| *end <= self.end)?;
         self.put_free(self.next, start - self.next);
         self.next = end;
         self.touch(end);
         Some(Address(start))
     }
 
+    /// The lowest place in the pool, unless it would cut fresh memory off from the rest of its run.
+    /// A change must fit into the memory that its trial has left, also with its large objects.
+    fn find_in_pool(&mut self, units: u32) -> Option<u32> {
+        let has_fresh = u64::from(self.fresh_units()) >= u64::from(units) + u64::from(LINE);
+        let is_choosy = self.is_copying && has_fresh && !self.is_short;
+        let units = if is_choosy { units.max(STRETCH_UNITS) } else { units };
+        self.pool.find(units).filter(|start| *start != self.end || !has_fresh)
+    }
+
+    /// Moves places for objects of this size from the pool to their empty stack, and takes the
+    /// first, which is at `from`.
+    #[inline(never)]
+    fn refill(&mut self, mut from: u32, units: u32) -> Option<Address> {
+        let end = from.saturating_add(units + LINE + 4 * REFILL_UNITS);
+        let mut wanted = (REFILL_UNITS / units).max(1);
+        let stack = &mut self.stacks[class_of(units)];
+        while wanted > 0
+            && let Some(run) = self.pool.run_in(from..end)
+        {
+            let fits = |start: &u32| u64::from(*start) + u64::from(units) <= u64::from(run.end);
+            let start = aligned(run.start, units).filter(fits).unwrap_or(run.start);
+            let count = wanted.min((run.end - start) / units);
+            self.pool.remove(start..start + count * units);
+            stack.extend((0..count).map(|number| start + number * units));
+            self.stacked_units += u64::from(count * units);
+            wanted -= count;
+            from = run.end;
+        }
+        stack.reverse();
+        self.cut_units += stack.len() as u64 * u64::from(units);
+        let at = stack.pop().expect("the pool has found a place");
+        self.stacked_units -= u64::from(units);
+        self.touch(at + units);
+        Some(Address(at))
+    }
+
     /// A free place may never have been used: the rest of fresh memory becomes free places too.
     #[inline]
     fn touch(&mut self, end: u32) {
         self.touched = self.touched.max(end);
-    }
-
-    fn is_scattered(&self) -> bool {
-        self.touched > self.sparing_from && self.free_units > self.used_units
-            || (self.is_sparing || self.left_by_joining.is_some())
-                && self.free_units > self.used_units / 16
-    }
-
-    /// A place for an object of a class without free ones, at the start of a larger one.
-    fn cut_free_place(&mut self, units: u32) -> Option<Address> {
-        let mut larger = class_of(units) + 1..CLASSES;
-        let class = larger.find(|class| !self.free[*class].is_empty())?;
-        let start = self.free[class].pop()?;
-        self.free_units -= u64::from(units_of(class));
-        self.put_free(start + units, units_of(class) - units);
-        self.touch(start + units);
-        Some(Address(start))
-    }
-
-    /// Where an object would start and end in fresh memory.
-    fn fresh(&self, units: u32) -> Option<(u32, u32)> {
-        let is_aligned = units >= ALIGNED && units.is_multiple_of(LINE);
-        let line = if is_aligned { LINE } else { 1 };
-        let start = self.next.checked_next_multiple_of(line)?;
-        let end = start.checked_add(units).filter(|end| *end <= self.end)?;
-        Some((start, end))
     }
 
     /// Takes back the place of an object of `units`.
@@ -320,110 +411,87 @@ impl Slab {
         let mut all_units = 0;
         for (at, units) in objects {
             all_units += u64::from(taken_by(units));
-            self.free[class_of(units)].push(at.0);
+            self.stacks[class_of(units)].push(at.0);
         }
         self.used_units -= all_units;
-        self.free_units += all_units;
+        self.stacked_units += all_units;
         self.drawn_units = self.drawn_units.saturating_sub(all_units);
-        if let Some(given) = &mut self.given_since_vain {
-            *given += all_units;
-        }
         all_units
+    }
+
+    /// Keeps the stacks short. The work is in proportion to the places given since the last call.
+    #[inline]
+    pub(crate) fn limit_stacks(&mut self) {
+        while self.stacked_units > STACKED_UNITS_MAX && self.drain(DRAINED_PLACES) > 0 {}
     }
 
     /// Makes sure that objects of `units` together can be taken; false if there is no such room.
     /// Whole lines and classes round sizes up: pass twice the sum of the sizes.
+    #[inline]
     pub(crate) fn ensure(&mut self, units: u64) -> bool {
-        if self.is_scattered() && self.cut_units > self.count_behind.min(self.free_units / 4) {
-            self.join_if_due();
-        }
-        let has_room = self.make_room(units);
+        let has_room = u64::from(self.fresh_units()) >= units || self.make_room(units);
         self.is_short |= !has_room;
         self.promised_units = if has_room { units } else { 0 };
         self.drawn_units = 0;
         has_room
     }
 
+    /// Exchanges the fresh memory for a range of the pool that has `units`, if there is one.
+    #[cold]
     fn make_room(&mut self, units: u64) -> bool {
-        if u64::from(self.end - self.next) >= units {
-            return true;
+        /// Enough for many promises.
+        const MORE_UNITS: u32 = 4 * MIB_UNITS as u32;
+        let fresh = self.next..self.end;
+        let all = self.free_units() + fresh.len() as u64;
+        let Some(units) = u32::try_from(units).ok().filter(|_| units <= all) else { return false };
+        if self.pool.longest() < units {
+            self.drain(usize::MAX);
         }
-        let Ok(units) = u32::try_from(units) else { return false };
-        if self.use_free_place(units) {
-            return true;
-        }
-        let all = self.free_units + u64::from(self.end - self.next);
-        // Joining is slow. After a vain attempt, a sixteenth of the free memory must be newly
-        // freed.
-        let is_vain = self.given_since_vain.is_some_and(|given| given * 16 < all);
-        if all < u64::from(units) || is_vain {
+        if !self.pool.add(fresh.clone()) {
             return false;
         }
-        self.join_neighbours();
-        let has_room = self.end - self.next >= units;
-        self.given_since_vain = (!has_room).then_some(0);
+        let found = self
+            .pool
+            .find(units)
+            .and_then(|start| self.pool.run_in(start..(start + units).saturating_add(MORE_UNITS)));
+        let has_room = found.is_some();
+        let fresh = found.unwrap_or(fresh);
+        self.next = fresh.start;
+        self.end = fresh.end;
+        self.pool.remove(fresh);
         has_room
     }
 
-    /// Cuts new objects from a large free place from now on.
-    fn use_free_place(&mut self, units: u32) -> bool {
-        let larger = class_of(units)..CLASSES;
-        let Some(class) = larger.into_iter().find(|class| !self.free[*class].is_empty()) else {
-            return false;
-        };
-        let start = self.free[class].pop().expect("looked for one that has some");
-        let units = units_of(class);
-        self.free_units -= u64::from(units);
-        self.put_free(self.next, self.end - self.next);
-        (self.next, self.end) = (start, start + units);
-        true
+    /// Moves up to `most` free places from the stacks to the pool, and gives their number.
+    fn drain(&mut self, most: usize) -> usize {
+        self.drain_idle(most, 0)
     }
 
-    #[cold]
-    fn join_if_due(&mut self) {
-        let places: usize = self.free.iter().map(Vec::len).sum();
-        if places > JOINED_AT_ONCE {
-            if self.cut_units > (places / PLACES_PER_CUT) as u64 {
-                self.join_next_range();
+    /// [`Slab::drain`] of the classes that have had enough places while others asked for `units`.
+    #[inline(never)]
+    fn drain_idle(&mut self, most: usize, units: u64) -> usize {
+        const KEPT_PLACES: usize = 256;
+        let (mut drained, mut passed) = (0, 0);
+        while drained < most && passed <= CLASSES {
+            let is_idle = self.cut_units - self.cut_at[self.drained_class] >= units;
+            let stack = &mut self.stacks[self.drained_class];
+            let Some(&at) = stack.last().filter(|_| is_idle) else {
+                if is_idle {
+                    stack.shrink_to(KEPT_PLACES);
+                }
+                self.drained_class = (self.drained_class + 1) % CLASSES;
+                passed += 1;
+                continue;
+            };
+            let units = units_of(self.drained_class);
+            if !self.pool.add(at..at + units) {
+                break;
             }
-        } else if self.cut_units > self.free_units / 4 {
-            self.join_neighbours();
+            stack.pop();
+            self.stacked_units -= u64::from(units);
+            drained += 1;
         }
-        self.count_behind = self.cut_units + (JOINED_AT_ONCE / PLACES_PER_CUT) as u64;
-    }
-
-    /// Joins the neighbours among the free places that start in the next range.
-    fn join_next_range(&mut self) {
-        let (start, end) = (self.join_from, self.join_from.saturating_add(JOINED_RANGE));
-        let (mut places, mut next) = (Vec::new(), u32::MAX);
-        for (class, free) in self.free.iter_mut().enumerate() {
-            let inside = free.extract_if(.., |at| {
-                next = next.min(if *at < end { u32::MAX } else { *at });
-                (start..end).contains(at)
-            });
-            places.extend(inside.map(|at| (at, units_of(class))));
-        }
-        (self.join_from, self.cut_units) = (if next == u32::MAX { 0 } else { next }, 0);
-        for (start, units) in joined(places) {
-            self.free_units -= u64::from(units);
-            self.put_free(start, units);
-        }
-    }
-
-    /// Makes free places as large as they can be, and the largest one fresh memory.
-    fn join_neighbours(&mut self) {
-        let mut places = vec![(self.next, self.end - self.next)];
-        for (class, free) in self.free.iter_mut().enumerate() {
-            places.extend(free.drain(..).map(|at| (at, units_of(class))));
-        }
-        (self.free_units, self.cut_units) = (0, 0);
-        let mut joined = joined(places);
-        let largest = (0..joined.len()).max_by_key(|at| joined[*at].1);
-        let (start, units) = largest.map_or((self.end, 0), |at| joined.swap_remove(at));
-        (self.next, self.end) = (start, start + units);
-        for (start, units) in joined {
-            self.put_free(start, units);
-        }
+        drained
     }
 
     /// Divides an unused range into free places, the largest first.
@@ -432,8 +500,8 @@ impl Slab {
             let fitting = class_of(units);
             let class = if units_of(fitting) > units { fitting - 1 } else { fitting };
             let taken = units_of(class);
-            self.free[class].push(start);
-            self.free_units += u64::from(taken);
+            self.stacks[class].push(start);
+            self.stacked_units += u64::from(taken);
             (start, units) = (start + taken, units - taken);
         }
     }
@@ -450,20 +518,35 @@ mod tests {
 
     #[test]
     fn a_free_place_that_was_fresh_memory_counts_as_touched() {
-        for is_sparing in [false, true] {
-            let mut slab = Slab::new(1028);
-            slab.open(1028);
-            slab.sparing_from = u32::MAX; // so that no neighbours are joined
-            assert!(slab.ensure(1024));
-            let large = slab.take(768).unwrap();
-            slab.give(large, 768);
-            // The large place becomes fresh memory, and the last 256 units a free place.
-            assert!(slab.ensure(600));
-            slab.is_sparing = is_sparing;
-            let units = if is_sparing { 16 } else { 256 };
-            assert_eq!(slab.take(units), Some(Address(772)));
-            assert_eq!(slab.touched_units(), 772 + units);
+        let mut slab = Slab::new(1028);
+        slab.open(900);
+        assert!(slab.ensure(896));
+        let [large, _] = [768, 16].map(|units| slab.take(units).unwrap());
+        slab.give(large, 768);
+        // The large place becomes fresh memory, and the last 112 units go to the pool.
+        assert!(slab.ensure(600));
+        assert_eq!(slab.take(100), Some(Address(788)));
+        assert_eq!(slab.touched_units(), 888);
+    }
+
+    /// No place fits an object again by its own size.
+    #[test]
+    #[cfg_attr(miri, ignore = "too many objects")]
+    fn objects_that_grow_take_little_more_than_their_size() {
+        const COUNT: usize = 10_000;
+        const ALL: u32 = 1 << 28;
+        let mut slab = Slab::new(ALL);
+        slab.open(ALL);
+        let mut objects = vec![None; COUNT];
+        for units in (1..240).step_by(4) {
+            for at in (0..COUNT).map(|number| number * 7919 % COUNT) {
+                assert!(slab.ensure(2 * u64::from(units)));
+                let new = (slab.take(units).unwrap(), units);
+                slab.give_all(objects[at].replace(new));
+            }
         }
+        let (touched, used) = (u64::from(slab.touched_units()), slab.used_units());
+        assert!(touched < used + used / 2, "{touched} units for {used}");
     }
 
     #[test]
@@ -514,7 +597,7 @@ mod tests {
                 slab.give(Address(at), units);
             }
             slab.open(UNITS);
-            slab.join_neighbours();
+            prop_assert!(slab.ensure((UNITS - FIRST).into()));
             prop_assert_eq!((slab.next, slab.end), (FIRST, UNITS));
         }
     }

@@ -18,7 +18,7 @@
 //! That is constant work for each object and snapshot. (Dead lists: the snapshots of ZFS; exact
 //! bounds: Ben-David et al., SPAA 2021, "Space and time bounded multiversion garbage collection".)
 //!
-//! `addresses` gets the memory from the system.
+//! `addresses` gets the memory from the system, and `trimming` gives it back.
 //!
 //! Invariants:
 //! 1. no byte that a frozen version can return changes;
@@ -28,6 +28,7 @@
 
 mod addresses;
 mod attempt;
+mod trimming;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -44,8 +45,8 @@ use attempt::Attempt;
 /// Any process can promise this much without using it.
 const CHEAP_UNITS: u64 = (2 << 20) / UNIT_BYTES as u64;
 
-/// A trimmed region gets huge pages again once it has doubled, and grown by this much more.
-const REGROWN_UNITS: u64 = (16 << 20) / UNIT_BYTES as u64;
+/// A list of waiting objects grows in parts of this length, so that no allocation is large.
+const WAITING_PART: usize = 4096;
 
 /// Numbers of a region's memory, bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -54,8 +55,19 @@ pub struct Memory {
     pub used_bytes: u64,
     /// In objects that only snapshots older than the newest version can see.
     pub retired_bytes: u64,
+    /// In dropped tables that no reader is known to need, and that are still to be freed. It is an
+    /// estimate, like the share of such tables in `retired_bytes`.
+    pub dropped_bytes: u64,
     /// The most that was ever in use: about the most that the system ever gave.
     pub touched_bytes: u64,
+}
+
+impl Memory {
+    /// In the objects of the newest version.
+    #[inline]
+    pub fn live_bytes(self) -> u64 {
+        self.used_bytes.saturating_sub(self.retired_bytes + self.dropped_bytes)
+    }
 }
 
 /// An object that no version from `death` on can see.
@@ -89,12 +101,12 @@ pub(crate) struct Space {
     /// The units of the objects in `retired`.
     new_retired_units: u64,
     /// By the newest live snapshot that needs them.
-    waiting: BTreeMap<u64, Vec<Dead>>,
+    waiting: BTreeMap<u64, Vec<Vec<Dead>>>,
     /// The lists of ended snapshots, whose objects are still to be moved or freed.
     unsettled: Vec<(u64, Vec<Dead>)>,
     retired_units: u64,
-    /// The units in objects at the last trim, unless the region has grown much since.
-    trimmed_at: Option<u64>,
+    /// True while pages that were released must not become parts of huge pages again.
+    has_small_pages: bool,
     attempt: Option<Box<Attempt>>,
     #[cfg(feature = "planted-bugs")]
     pub(crate) bug: Option<crate::Bug>,
@@ -124,7 +136,7 @@ impl Space {
             waiting: BTreeMap::new(),
             unsettled: Vec::new(),
             retired_units: 0,
-            trimmed_at: None,
+            has_small_pages: false,
             attempt: None,
             #[cfg(feature = "planted-bugs")]
             bug: None,
@@ -159,7 +171,6 @@ impl Space {
 
     #[inline(always)]
     fn ensure_units(&mut self, units: u64) -> bool {
-        self.slab.end_trim_for(units);
         if u64::from(self.slab.fresh_units()) < units {
             self.open_for(units);
         }
@@ -189,9 +200,9 @@ impl Space {
         std::mem::replace(&mut self.version, version)
     }
 
-    /// Says whether objects are cut from larger free places, rather than from fresh memory.
-    pub(crate) fn set_sparing(&mut self, is_sparing: bool) {
-        self.slab.is_sparing = is_sparing;
+    /// Says whether the next objects are the copy of a table, whose original will be freed.
+    pub(crate) fn set_copying(&mut self, is_copying: bool) {
+        self.slab.set_copying(is_copying);
     }
 
     /// The space was filled where no snapshot saw it, and is seen from `version` of `writer` on.
@@ -285,7 +296,9 @@ impl Space {
         birth.copy_from_slice(&self.version.to_ne_bytes());
     }
 
-    fn birth(&self, at: Address) -> u64 {
+    /// The version in which the live object at `at` was born.
+    #[inline]
+    pub(crate) fn birth(&self, at: Address) -> u64 {
         // SAFETY: an object begins with its birth, which does not change.
         let birth = unsafe { self.segment.bytes(at, 0, 8) };
         u64::from_ne_bytes(birth.try_into().expect("eight bytes were asked for"))
@@ -410,11 +423,11 @@ impl Space {
         }
     }
 
-    /// True if enough objects died to make a reclaim worthwhile, or a whole segment did.
-    pub(crate) fn wants_reclaim(&self) -> bool {
-        const OBJECTS: usize = 64;
+    /// True if `objects` have died, or enough else to make a reclaim worthwhile.
+    #[inline]
+    pub(crate) fn wants_reclaim(&self, objects: usize) -> bool {
         const UNITS: u64 = (1 << 20) / UNIT_BYTES as u64;
-        let is_much = self.retired.len() >= OBJECTS || self.new_retired_units >= UNITS;
+        let is_much = self.retired.len() >= objects || self.new_retired_units >= UNITS;
         is_much || !self.unsettled.is_empty() || self.moved_in == Some(self.version - 1)
     }
 
@@ -423,16 +436,11 @@ impl Space {
     ///
     /// At most `most` objects of ended snapshots are looked at, plus two for each object that died
     /// since the last call. Otherwise large changes would leave more behind than is freed.
-    pub(crate) fn reclaim(&mut self, live: &[u64], most: usize) {
+    /// `is_pressed`: the space has more memory than it should.
+    pub(crate) fn reclaim(&mut self, live: &[u64], most: usize, is_pressed: bool) {
         let used_units = self.slab.used_units();
         self.free_unseen(live, most);
-        let has_grown = |then: &mut u64| self.slab.used_units() > 2 * *then + REGROWN_UNITS;
-        if self.trimmed_at.take_if(has_grown).is_some() {
-            self.segment.allow_huge_pages(true);
-        }
-        if self.slab.is_trim_due() {
-            self.trim(used_units - self.slab.used_units());
-        }
+        self.trim_after(used_units - self.slab.used_units(), is_pressed);
     }
 
     /// [`Space::reclaim`] for very many objects, without a list of them all. `retire` retires the
@@ -445,32 +453,8 @@ impl Space {
         let used_units = self.slab.used_units();
         while retire(self) {
             self.free_unseen(live, 0);
-            self.slab.join_if_many();
         }
-        if self.slab.is_trim_due() {
-            self.trim(used_units - self.slab.used_units());
-        }
-    }
-
-    /// Gives some unused memory back to the system, after `freed_units` have become free.
-    #[cold]
-    fn trim(&mut self, freed_units: u64) {
-        /// Places or pages: less than a millisecond.
-        const LEAST_EFFORT: usize = 1024;
-        /// Few objects are smaller, so one large delete pays for the whole trim.
-        const UNITS_PER_EFFORT: u64 = 2;
-        let Some(page_bytes) = self.segment.released_page_bytes() else { return };
-        if self.trimmed_at.replace(self.slab.used_units()).is_none() {
-            self.segment.allow_huge_pages(false);
-        }
-        let effort = LEAST_EFFORT + (freed_units / UNITS_PER_EFFORT) as usize;
-        // The first step may only finish a trim that began before these units were freed.
-        for _ in 0..2 {
-            if self.slab.is_trim_due() {
-                // SAFETY: the slab shows only pages of free places, which no version can see.
-                self.slab.trim(page_bytes, effort, |bytes| unsafe { self.segment.release(bytes) });
-            }
-        }
+        self.trim_after(used_units - self.slab.used_units(), false);
     }
 
     fn free_unseen(&mut self, live: &[u64], most: usize) {
@@ -496,8 +480,8 @@ impl Space {
         let is_over = |snapshot: &u64| live.binary_search(snapshot).is_err();
         let over: Vec<u64> = self.waiting.keys().copied().filter(is_over).collect();
         for snapshot in over {
-            let dead = self.waiting.remove(&snapshot).expect("its key was just read");
-            self.unsettled.push((snapshot, dead));
+            let parts = self.waiting.remove(&snapshot).expect("its key was just read");
+            self.unsettled.extend(parts.into_iter().map(|dead| (snapshot, dead)));
         }
         plant!(self, FreedEarly, live = &[]);
         while let Some((snapshot, mut dead)) = self.unsettled.pop() {
@@ -511,13 +495,20 @@ impl Space {
                 break;
             }
         }
+        self.slab.limit_stacks();
     }
 
     /// Lets an object wait for the newest live snapshot before `before` that needs it.
     fn settle(&mut self, dead: Dead, live: &[u64], before: u64) {
         let older = live.partition_point(|snapshot| *snapshot < before);
         match older.checked_sub(1).map(|at| live[at]).filter(|newest| *newest >= dead.birth) {
-            Some(snapshot) => self.waiting.entry(snapshot).or_default().push(dead),
+            Some(snapshot) => {
+                let parts = self.waiting.entry(snapshot).or_default();
+                match parts.last_mut() {
+                    Some(part) if part.len() < WAITING_PART => part.push(dead),
+                    _ => parts.push(vec![dead]),
+                }
+            }
             None => {
                 self.retired_units -= u64::from(taken_by(dead.units));
                 self.free(dead.at, dead.units);
@@ -529,8 +520,8 @@ impl Space {
     /// birth and its bytes.
     pub(crate) fn waiting(&self) -> impl Iterator<Item = (u64, u64, u64)> {
         let bytes = |dead: &Dead| u64::from(taken_by(dead.units)) * UNIT_BYTES as u64;
-        self.waiting.iter().flat_map(move |(snapshot, dead)| {
-            dead.iter().map(move |dead| (*snapshot, dead.birth, bytes(dead)))
+        self.waiting.iter().flat_map(move |(snapshot, parts)| {
+            parts.iter().flatten().map(move |dead| (*snapshot, dead.birth, bytes(dead)))
         })
     }
 
@@ -539,11 +530,32 @@ impl Space {
         self.floor
     }
 
+    /// True while ended snapshots have left objects that further reclaims will free.
+    pub(crate) fn is_unsettled(&self) -> bool {
+        !self.unsettled.is_empty()
+    }
+
+    /// The memory of the segment's objects and free places.
+    #[inline]
+    pub(crate) fn resident_bytes(&self) -> u64 {
+        self.slab.resident_units() * UNIT_BYTES as u64
+    }
+
+    /// The memory of its lists of free places and dead objects. Takes time linear in the readers.
+    pub(crate) fn list_bytes(&self) -> u64 {
+        let unsettled = self.unsettled.iter().map(|(_, dead)| dead);
+        let lists = self.waiting.values().flatten().chain(unsettled).chain([&self.retired]);
+        let dead: usize = lists.map(Vec::capacity).sum();
+        (dead * size_of::<Dead>()) as u64 + self.slab.own_bytes()
+    }
+
+    #[inline]
     pub(crate) fn memory(&self) -> Memory {
         let bytes = |units: u64| units * UNIT_BYTES as u64;
         Memory {
             used_bytes: bytes(self.slab.used_units()),
             retired_bytes: bytes(self.retired_units),
+            dropped_bytes: 0,
             touched_bytes: bytes(self.slab.touched_units().into()),
         }
     }

@@ -340,6 +340,11 @@ pub(crate) fn take_apart(space: &mut Space, at: Address, pieces: &mut Vec<Piece>
 }
 
 impl Trie {
+    /// About its memory: most of its nodes are buckets.
+    pub(crate) fn bytes(&self) -> u64 {
+        u64::from(self.nodes) * size_of::<Bucket>() as u64
+    }
+
     /// The whole trie as rubble, unless it has no nodes.
     pub(crate) fn piece(&self) -> Option<Piece> {
         (!self.root.is_none()).then_some(Piece::TrieNode(self.root))

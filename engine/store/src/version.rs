@@ -152,9 +152,43 @@ pub struct Writer<M> {
     replaced: Vec<Replaced>,
     /// Shows the published versions to workers.
     exhibit: Option<Box<Exhibit<M>>>,
+    due: Due,
+    /// With more resident memory than this, free memory goes back to the system sooner.
+    limit_bytes: u64,
+    /// See [`Writer::has_upkeep`].
+    has_upkeep: bool,
 }
 
-/// With more versions than this, publishing checks which are still needed.
+/// When publishing reclaims. That takes time linear in the live versions, so with many of them it
+/// is done less often, and a commit pays the same.
+#[derive(Clone, Copy)]
+struct Due {
+    /// The old versions that the last reclaim has left.
+    kept: usize,
+    /// Multiples of [`VERSIONS_MAX`], [`VERSIONS_MIN`], [`OUTDATED_ROOTS_MAX`] and [`DEAD_MAX`].
+    versions_max: usize,
+    versions_min: usize,
+    outdated_roots: usize,
+    dead: usize,
+}
+
+impl Due {
+    fn beside(live: usize) -> Due {
+        let times = 1 + live / 32;
+        Due {
+            kept: live - 1,
+            versions_max: times * VERSIONS_MAX,
+            versions_min: times * VERSIONS_MIN,
+            outdated_roots: times * OUTDATED_ROOTS_MAX,
+            dead: times * DEAD_MAX,
+        }
+    }
+}
+
+/// So many dead objects of a region are worth a reclaim.
+const DEAD_MAX: usize = 64;
+
+/// With more new versions than this, publishing checks which are still needed.
 const VERSIONS_MAX: usize = 64;
 
 /// Each version has a copy of all roots, so a large schema makes do with fewer versions: down to
@@ -191,6 +225,9 @@ impl<M> Writer<M> {
             published: 1,
             replaced: Vec::new(),
             exhibit: None,
+            due: Due::beside(1),
+            limit_bytes: u64::MAX,
+            has_upkeep: false,
         };
         writer.go_on();
         writer
@@ -276,11 +313,11 @@ impl<M> Writer<M> {
         for region in &mut self.regions {
             region.begin_version(self.number);
         }
-        if self.has_rubble() {
+        if self.has_loose_rubble() {
             self.trickle_rubble();
         }
-        let is_due = self.regions.iter().any(|region| region.space().wants_reclaim())
-            || self.outdated_roots > OUTDATED_ROOTS_MAX;
+        let is_due = self.regions.iter().any(|region| region.space().wants_reclaim(self.due.dead))
+            || self.outdated_roots > self.due.outdated_roots;
         let has_replaced = self.replaced.last().is_some_and(|last| last.death + 1 == self.number);
         if is_due || has_replaced || self.has_enough_versions() {
             self.reclaim_up_to(SETTLED_AT_ONCE);
@@ -289,20 +326,19 @@ impl<M> Writer<M> {
 
     #[cold]
     fn trickle_rubble(&mut self) {
-        let due = self.regions.iter_mut().map(|region| region.trickle_rubble(&self.live)).max();
-        if let Some(objects @ 1..) = due {
-            self.clear_rubble(objects);
+        if let Some(effort @ 1..) = self.regions.iter_mut().map(Region::trickle_rubble).max() {
+            self.clear_rubble(effort);
         }
     }
 
     /// True if old versions should be used again before another one is allocated.
     #[inline(always)]
     fn has_enough_versions(&self) -> bool {
-        let versions = self.head.versions();
+        let versions = self.head.versions() - self.due.kept;
         let roots = |region: &Region| region.roots().0.len() + region.roots().1.len();
-        versions > VERSIONS_MAX
+        versions > self.due.versions_max
             || self.spare.is_empty()
-                && versions >= VERSIONS_MIN
+                && versions >= self.due.versions_min
                 && versions * self.regions.iter().map(roots).sum::<usize>() > COPIED_ROOTS_MAX
     }
 
@@ -316,8 +352,13 @@ impl<M> Writer<M> {
         self.regions.iter().any(Region::has_rubble)
     }
 
-    /// Retires about `objects` objects of dropped tables and indexes, and frees those that no
-    /// reader can see. Publishing does that too, bit by bit.
+    #[inline(always)]
+    fn has_loose_rubble(&self) -> bool {
+        self.regions.iter().any(Region::has_loose_rubble)
+    }
+
+    /// Retires about `objects` small objects of dropped tables and indexes, or fewer large ones,
+    /// and frees those that no reader can see. Publishing does that too, bit by bit.
     ///
     /// False if there are none, or all wait for their readers.
     pub fn clear_rubble(&mut self, objects: usize) -> bool {
@@ -325,7 +366,37 @@ impl<M> Writer<M> {
             return false;
         }
         self.reclaim_up_to(objects);
-        self.regions.each_mut().map(|it| it.clear_rubble(objects, &self.live)).contains(&true)
+        let cleared = self.regions.each_mut().map(|it| it.clear_rubble(objects, &self.live));
+        self.note_upkeep();
+        cleared.contains(&true)
+    }
+
+    /// True if, at the last reclaim, more memory was still to be freed or given back than the next
+    /// commits will do. [`Writer::do_upkeep`] does that without commits.
+    #[inline(always)]
+    pub fn has_upkeep(&self) -> bool {
+        self.has_upkeep
+    }
+
+    /// Does about a millisecond of that work. False if the rest waits for readers, or none is left.
+    pub fn do_upkeep(&mut self) -> bool {
+        let has_cleared = self.clear_rubble(SETTLED_AT_ONCE);
+        self.reclaim_up_to(SETTLED_AT_ONCE);
+        let is_busy = |it: &Region| it.space().is_trimming() || it.space().is_unsettled();
+        has_cleared || self.regions.iter().any(is_busy)
+    }
+
+    fn note_upkeep(&mut self) {
+        /// Less than this is not worth a thread.
+        const MUCH_BYTES: u64 = 1 << 20;
+        self.has_upkeep = self.regions.iter().any(|it| {
+            it.space().is_trimming() || it.has_rubble() && it.rubble_bytes() > MUCH_BYTES
+        });
+    }
+
+    /// Makes free memory go back to the system soon while the regions hold more than `bytes`.
+    pub fn limit_memory(&mut self, bytes: u64) {
+        self.limit_bytes = bytes;
     }
 
     #[inline(never)]
@@ -342,11 +413,14 @@ impl<M> Writer<M> {
             version.regions.iter().zip(&self.regions).all(|(frozen, now)| frozen.is_of(now))
         };
         self.spare.retain(|version| !needs_drop::<M>() && is_current(version));
-        self.spare.truncate(VERSIONS_MAX);
+        self.due = Due::beside(self.live.len());
+        self.spare.truncate(self.due.versions_max);
         self.replaced.retain(|replaced| replaced.newest_of(&self.live).is_some());
+        let resident_bytes: u64 = self.regions.iter().map(|it| it.space().resident_bytes()).sum();
         for region in &mut self.regions {
-            region.space_mut().reclaim(&self.live, objects);
+            region.reclaim(&self.live, objects, resident_bytes > self.limit_bytes);
         }
+        self.note_upkeep();
     }
 
     /// Puts a region that was filled elsewhere in the place of one; gives the old one. The cost
@@ -373,12 +447,21 @@ impl<M> Writer<M> {
         self.regions.iter().map(|region| region.space().segment().opened_bytes()).sum()
     }
 
-    /// The memory that both regions take.
+    /// All memory that it holds: see [`Region::resident_bytes`]. Replaced regions count too, while
+    /// old versions show them.
+    pub fn resident_bytes(&self) -> u64 {
+        let replaced = self.replaced.iter().map(|replaced| replaced.resident_bytes);
+        self.regions.iter().map(Region::resident_bytes).chain(replaced).sum()
+    }
+
+    /// The memory that the objects of both regions take.
+    #[inline]
     pub fn memory(&self) -> Memory {
         let [a, b] = [self.regions[0].memory(), self.regions[1].memory()];
         Memory {
             used_bytes: a.used_bytes + b.used_bytes,
             retired_bytes: a.retired_bytes + b.retired_bytes,
+            dropped_bytes: a.dropped_bytes + b.dropped_bytes,
             touched_bytes: a.touched_bytes + b.touched_bytes,
         }
     }

@@ -41,6 +41,7 @@ mod pipelined;
 #[cfg(feature = "planted-bugs")]
 mod planted;
 mod preparation;
+mod real_memory;
 mod replay;
 mod savepoints;
 mod schema_change;

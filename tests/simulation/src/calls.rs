@@ -106,6 +106,7 @@ impl World {
             Err(CallError::NotDone(id)) => Err(CommitError::Fenced(id)),
             Err(CallError::Conflict) => Err(CommitError::Conflict),
             Err(CallError::Stopped) => Err(CommitError::Stopped),
+            Err(CallError::Commit(error @ CommitError::SegmentFull { .. })) => Err(error),
             // All voters may lack the procedure. The call must have had no effect then.
             Err(error @ CallError::UnknownProcedure { .. }) if self.mix.bare != 0 => {
                 Err(CommitError::NoQuorum { reason: error.to_string() })

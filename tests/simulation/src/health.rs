@@ -66,6 +66,8 @@ impl Watch {
 
     pub(crate) fn note_output(&mut self, now: u64, output: &Output) {
         let is_decided = match output {
+            // A node that is out of memory refuses by itself.
+            Output::Complete { result: Err(CommitError::SegmentFull { .. }), .. } => false,
             Output::Complete { result: Err(error), .. } => {
                 !matches!(error, CommitError::InDoubt(_) | CommitError::NoQuorum { .. })
             }

@@ -236,6 +236,12 @@ impl World {
             }
             Err(CommitError::Conflict) => self.report.conflicts += 1,
             Err(CommitError::NoQuorum { .. }) => self.report.no_quorum += 1,
+            Err(CommitError::SegmentFull { .. }) => {
+                let process = self.nodes[slot].as_ref().ok_or("a dead node answered")?;
+                if process.replica.memory_warning().is_none() {
+                    return Err(format!("{id:?} was refused at a node that has memory"));
+                }
+            }
             Err(CommitError::InDoubt(_)) => {
                 self.report.in_doubt += 1;
                 self.in_doubt.insert(id, ());

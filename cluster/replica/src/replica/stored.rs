@@ -8,7 +8,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use quorate_consensus::{Entry, EntryIndex, HardState, Identity, Incarnation};
-use quorate_engine::ImageStream;
+use quorate_engine::{ImageStream, Pressure};
 use quorate_forks::locks::Mutex;
 
 use super::message::ImageHead;
@@ -67,6 +67,8 @@ pub struct Checkpoint {
     pub sequence: u64,
     /// The replicated state other than the data.
     pub head: ImageHead,
+    /// Tells its writer when to hurry.
+    pub pressure: Pressure,
     image: Arc<Mutex<Option<ImageStream>>>,
 }
 
@@ -77,7 +79,8 @@ impl Checkpoint {
         head: ImageHead,
         image: ImageStream,
     ) -> Self {
-        Self { identity, last, sequence, head, image: Arc::new(Mutex::new(Some(image))) }
+        let pressure = image.pressure();
+        Self { identity, last, sequence, head, pressure, image: Arc::new(Mutex::new(Some(image))) }
     }
 
     /// Takes the data. Only the first call returns it.

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use quorate_consensus::NodeId;
-use quorate_engine::WorkerInfo;
+use quorate_engine::{MemoryReport, WorkerInfo};
 use quorate_schema::bytes::{Malformed, Reader, Writer};
 
 use super::admin::text;
@@ -82,6 +82,10 @@ const WARNINGS_MAX: usize = 8;
 /// More than any node has.
 const CERTIFICATES_MAX: usize = 8;
 
+/// The bytes before the parts that may follow a checkup, in their order.
+const OLDER_GUEST: u8 = 1;
+const MEMORY: u8 = 2;
+
 /// The payload of a frame of kind `Health`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Checkup {
@@ -91,6 +95,9 @@ pub struct Checkup {
     pub answer: Option<Box<NodeHealth>>,
     /// The sender has a guest that cannot read key suffixes. Only for a peer that can read them.
     pub has_older_guest: bool,
+    /// A report of the sender's memory. The frame then has no other meaning, and gets no answer.
+    /// Only for a peer of 0.4 or later.
+    pub memory: Option<MemoryReport>,
 }
 
 impl Checkup {
@@ -102,17 +109,28 @@ impl Checkup {
             health.encode(writer);
         }
         if self.has_older_guest {
-            writer.u8(1);
+            writer.u8(OLDER_GUEST);
+        }
+        if let Some(memory) = &self.memory {
+            writer.u8(MEMORY);
+            memory.encode(writer);
         }
     }
 
     /// Reads what `encode` wrote.
     pub fn decode(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
         let (asked_us, answer) = (reader.u64()?, Option::decode(reader)?.map(Box::new));
-        let has_older_guest = reader.remaining() == 1 && reader.u8()? == 1;
-        Ok(Self { asked_us, answer, has_older_guest })
+        let mut tag = reader.u8().ok();
+        let has_older_guest = tag == Some(OLDER_GUEST);
+        if has_older_guest {
+            tag = reader.u8().ok();
+        }
+        let memory = (tag == Some(MEMORY)).then(|| MemoryReport::decode(reader)).transpose()?;
+        Ok(Self { asked_us, answer, has_older_guest, memory })
     }
 }
+
+wire_struct!(MemoryReport { used_bytes, live_bytes, is_default, capacity_bytes });
 
 impl Wire for NodeHealth {
     fn encode(&self, to: &mut impl Sink) {

@@ -127,7 +127,7 @@ impl Copy {
             ));
         };
         let pushed = builder.push(piece);
-        self.expect_room(builder.used_bytes())?;
+        expect_within(builder.used_bytes(), self.applier.allowed_bytes_for(&builder))?;
         pushed.map_err(of_image)?;
         if builder.index() > Some(INDEX_MAX) {
             return Err(io::Error::other("received a state snapshot with an invalid log index"));
@@ -225,7 +225,7 @@ impl Copy {
         };
         conversion.finish()?;
         self.applier.publish(); // so that the old records can be freed before the next change
-        self.expect_room(self.applier.used_bytes())
+        self.expect_room()
     }
 
     fn apply(&mut self, index: Index, write_set: Arc<[u8]>) -> io::Result<()> {
@@ -244,17 +244,11 @@ impl Copy {
             return Ok(());
         }
         applied.map_err(io::Error::other)?;
-        self.expect_room(self.applier.used_bytes())
+        self.expect_room()
     }
 
-    /// No leader knows a guest's limit, so the guest keeps it itself.
-    fn expect_room(&self, used_bytes: u64) -> io::Result<()> {
-        let allowed_bytes = self.applier.allowed_bytes();
-        if used_bytes <= allowed_bytes || used_bytes - allowed_bytes <= self.applier.reserve_bytes()
-        {
-            return Ok(());
-        }
-        Err(io::Error::other(TooSmall { allowed_bytes: Some(allowed_bytes) }))
+    fn expect_room(&self) -> io::Result<()> {
+        expect_within(self.applier.used_bytes(), self.applier.allowed_bytes())
     }
 
     fn skip_to_before(&self, index: Index) -> io::Result<()> {
@@ -270,6 +264,14 @@ impl Copy {
         (applied + 1..=index.0).for_each(|index| self.applier.skip(Index(index)));
         Ok(())
     }
+}
+
+/// No leader knows a guest's limit, so the guest keeps it itself.
+fn expect_within(used_bytes: u64, allowed_bytes: u64) -> io::Result<()> {
+    if used_bytes <= Applier::with_reserve(allowed_bytes) {
+        return Ok(());
+    }
+    Err(io::Error::other(TooSmall { allowed_bytes: Some(allowed_bytes) }))
 }
 
 fn of_image(error: ImageError) -> io::Error {

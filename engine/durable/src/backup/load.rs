@@ -184,7 +184,6 @@ impl<'r> Backup<'r> {
         } else {
             applier.image_builder_of(self.dictionary.as_stored().into_owned().into())
         };
-        let most_bytes = applier.allowed_bytes() + applier.reserve_bytes();
         loop {
             let offset = self.frames.offset();
             match self.frames.next()? {
@@ -192,6 +191,7 @@ impl<'r> Backup<'r> {
                 (Kind::End, _) => break,
                 _ => return Err(misplaced(offset)),
             }
+            let most_bytes = Applier::with_reserve(applier.allowed_bytes_for(&builder));
             if self.must_fit && builder.used_bytes() > most_bytes {
                 return Err(ImageError::Memory.into());
             }

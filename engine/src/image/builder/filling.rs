@@ -2,7 +2,8 @@
 //!
 //! Only one thread can write a region, so this module gets the work that needs the region and no
 //! other. It refuses only what the tables alone can show: a key that a unique index has already,
-//! and a lack of memory. Where memory is tight it also makes the keys, a few at a time.
+//! and a lack of memory. It makes the keys of ordered indexes, a few at a time, and where memory is
+//! tight the others too.
 
 use std::ops::Range;
 
@@ -24,8 +25,7 @@ const AT_ONCE_BYTES: usize = 1 << 17;
 /// How many buckets of a hash index are prefetched together.
 const SIDE_BY_SIDE: usize = 16;
 
-pub(in crate::image) const STRAY_ENTRY: &str =
-    "an index entry that is a duplicate or has no record";
+const STRAY_ENTRY: &str = "an index entry that is a duplicate or has no record";
 
 /// A checked part of a piece, for the class at position `class` of the dictionary.
 #[derive(Debug)]
@@ -44,7 +44,6 @@ pub(in crate::image) enum Content {
     },
     Free(Vec<u64>),
     Records(Records),
-    Entries(Entries),
     Order(Order),
     /// The class is complete.
     End,
@@ -71,7 +70,7 @@ pub(in crate::image) struct Record {
 
 /// A run of entries of an ordered index, which ascend.
 #[derive(Debug)]
-pub(in crate::image) struct Entries {
+struct Entries {
     position: usize,
     entries: Vec<(KeyBytes, u64)>,
     /// In a unique index: the records with the same key as the entry before theirs.
@@ -80,7 +79,7 @@ pub(in crate::image) struct Entries {
 
 impl Entries {
     /// Checks that `entries` ascend from `last`, which becomes the last of them.
-    pub(in crate::image) fn checked(
+    fn checked(
         (class, position): (&ClassDef, usize),
         last: &mut Option<(KeyBytes, u64)>,
         entries: Vec<(KeyBytes, u64)>,
@@ -134,7 +133,6 @@ pub(super) fn fill(
                 filling.records(body, rows, keys, *clustering)?;
             }
             Content::Order(order) => filling.order(order)?,
-            Content::Entries(entries) => filling.entries(entries)?,
             Content::End => filling.view().assert_invariants(dictionary, class),
         }
     }
@@ -305,6 +303,7 @@ impl Filling<'_> {
         let mut last = after.map(|id| self.entry_of(*position, id)).transpose()?;
         for ids in ids.chunks(AT_ONCE) {
             let mut entries = Vec::with_capacity(ids.len());
+            self.region.reader().prefetch_records(self.table, ids);
             for id in ids {
                 entries.push(self.entry_of(*position, *id)?);
             }
@@ -316,8 +315,9 @@ impl Filling<'_> {
 
     fn entry_of(&self, position: usize, id: u64) -> Result<(KeyBytes, u64), Malformed> {
         let missing = Malformed { what: STRAY_ENTRY, offset: self.offset };
+        let view = self.view();
         let record =
-            (id < self.view().next_id()).then(|| self.view().place(id)).flatten().ok_or(missing)?;
+            (id < view.next_id()).then(|| view.place_again(id)).flatten().ok_or(missing)?;
         let key = key_of(self.dictionary, &self.class.indexes[position], record.image);
         Ok((KeyBytes::from(&*key.bytes), id))
     }

@@ -4,7 +4,10 @@
 //! which takes no memory. Where that is a survivor's, the free places beyond the list's length
 //! stand in, in ascending order.
 //!
-//! The digest of the old table is not computed here: see `Tallies::take_digests`.
+//! Nothing here takes time in proportion to the old table. Its bytes and its digest are in its
+//! tally, and the digests of the free places are left to `large`.
+
+use std::cell::Cell;
 
 use quorate_schema::ClassId;
 use quorate_schema::bytes::Malformed;
@@ -13,21 +16,37 @@ use super::{Step, refused};
 use crate::certify::Emptying;
 use crate::digest::free_digest;
 use crate::elements::keys_of;
-use crate::keys::record_bytes;
-use crate::store::ClassView;
-use crate::store::large::LARGE_BYTES;
+use crate::store::{ClassView, each_written_after};
 
 const OTHER_RECORDS: &str = "an emptying of other records than its class has";
+
+/// What the writer knows of a class that is about to be emptied.
+#[derive(Debug)]
+pub(crate) struct Emptied {
+    /// The size of the class by the logical formula.
+    pub(crate) bytes: u64,
+    /// See [`Versions::after`](crate::store::Versions::after).
+    pub(crate) version: u64,
+    /// Set to the number of free places that are missing from the step's digest.
+    pub(crate) free_places: Cell<u64>,
+}
 
 impl Step<'_, '_> {
     /// The region must be in an attempt.
     #[cold]
-    pub(super) fn empty(&mut self, emptying: &Emptying) -> Result<(), Malformed> {
+    pub(super) fn empty_all(&mut self, all: &[Emptying]) -> Result<(), Malformed> {
+        assert_eq!(all.len(), self.emptied.len(), "the writer has not looked at each class");
+        all.iter().zip(self.emptied).try_for_each(|(emptying, known)| self.empty(emptying, known))
+    }
+
+    fn empty(&mut self, emptying: &Emptying, known: &Emptied) -> Result<(), Malformed> {
         let (class, before) = (emptying.class, self.byte_delta);
         self.enter(class);
-        let survivors = self.count_class_out(emptying)?;
-        self.region.empty(class.0 as usize);
-        self.free_places_between(class, &survivors)?;
+        let survivors = self.survivors(emptying, known.version)?;
+        let image_bytes = self.view(class).image_bytes(self.class(class), known.bytes);
+        self.byte_delta -= known.bytes as i64;
+        self.region.empty(class.0 as usize, image_bytes);
+        known.free_places.set(self.free_places_between(class, &survivors)?);
         survivors.into_iter().try_for_each(|id| self.copy_survivor(class, id))?;
         if before - self.byte_delta != emptying.bytes as i64 {
             return Err(refused(OTHER_RECORDS));
@@ -36,38 +55,37 @@ impl Step<'_, '_> {
         Ok(())
     }
 
-    /// Takes the bytes of the whole class out of the sum, and gives the survivors in order.
-    fn count_class_out(&mut self, emptying: &Emptying) -> Result<Vec<u64>, Malformed> {
-        let (class, mut survivors) = (self.class(emptying.class), Vec::new());
-        let view = ClassView::new(self.region.reader(), class.id);
-        self.byte_delta -= view.indexes_bytes(class) as i64;
-        for (id, record) in view.all() {
-            self.byte_delta -= record_bytes(record.image);
-            if record.image.len() >= LARGE_BYTES {
-                self.touched.gone.push((class.id, id));
+    /// The ids of the records that stay, in order.
+    fn survivors(&self, emptying: &Emptying, version: u64) -> Result<Vec<u64>, Malformed> {
+        let &Emptying { class, as_of, records, .. } = emptying;
+        let count = self.view(class).records().checked_sub(records);
+        let count = count.ok_or(refused(OTHER_RECORDS))? as usize;
+        let (mut survivors, mut found) = (Vec::new(), 0);
+        survivors.try_reserve_exact(count).map_err(|_| Malformed::NO_MEMORY)?;
+        each_written_after((self.region, class), (as_of, version), |id, record| {
+            if record.creation > as_of {
+                found += 1;
+                survivors.extend((found <= count).then_some(id));
             }
-            if record.creation > emptying.as_of {
-                survivors.try_reserve(1).map_err(|_| Malformed::NO_MEMORY)?;
-                survivors.push(id);
-            }
-        }
-        let is_right = view.records() - survivors.len() as u64 == emptying.records;
-        is_right.then_some(survivors).ok_or(refused(OTHER_RECORDS))
+        });
+        survivors.sort_unstable();
+        (found == count).then_some(survivors).ok_or(refused(OTHER_RECORDS))
     }
 
-    fn free_places_between(&mut self, class: ClassId, survivors: &[u64]) -> Result<(), Malformed> {
-        let Some(&last) = survivors.last() else { return Ok(()) };
+    /// Gives the number of free places. The digest gets only those that stand in for a survivor's.
+    fn free_places_between(&mut self, class: ClassId, survivors: &[u64]) -> Result<u64, Malformed> {
+        let Some(&last) = survivors.last() else { return Ok(0) };
         let (table, free) = (class.0 as usize, last - survivors.len() as u64);
         self.region.set_places(table, last + 1, free);
         let beyond = (free + 1..last).filter(|id| survivors.binary_search(id).is_err());
         for (survivor, id) in survivors.iter().zip(beyond) {
+            let position = survivor - 1;
             self.secure(class, 0, 0)?;
-            self.region.replace_free(table, survivor - 1, id);
+            self.region.replace_free(table, position, id);
+            self.digest = self.digest.wrapping_add(free_digest(class, position, id));
+            self.digest = self.digest.wrapping_sub(free_digest(class, position, *survivor));
         }
-        let places = (0..).zip(self.view(class).free_from(0));
-        let digests = places.map(|(position, id)| free_digest(class, position, id));
-        self.digest = digests.fold(self.digest, u128::wrapping_add);
-        Ok(())
+        Ok(free)
     }
 
     fn copy_survivor(&mut self, class: ClassId, id: u64) -> Result<(), Malformed> {

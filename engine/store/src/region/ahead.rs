@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use super::Region;
 
-/// How far ahead of the writer the memory is prepared.
+/// How far ahead of the writer the memory is prepared, and at most a sixteenth of what it has.
 const AHEAD_BYTES: u64 = 16 << 20;
 
 /// A smaller region takes no memory that it may never use.
@@ -22,7 +22,8 @@ impl Region {
         move |touched_bytes| {
             let Some(segment) = segment.upgrade() else { return };
             let start = touched_bytes.max(prepared_bytes);
-            let end = (touched_bytes + AHEAD_BYTES).min(segment.opened_bytes());
+            let ahead_bytes = AHEAD_BYTES.min(touched_bytes / 16);
+            let end = (touched_bytes + ahead_bytes).min(segment.opened_bytes());
             if touched_bytes >= FROM_BYTES && start < end {
                 segment.populate(start as usize..end as usize);
                 prepared_bytes = end;

@@ -6,8 +6,8 @@
 use std::collections::BTreeSet;
 use std::mem::take;
 
-use super::{Index, Region, Table, indexes_in};
-use crate::rubble::{Piece, Values};
+use super::{Aside, Index, Region, Table, indexes_in};
+use crate::rubble::{self, Cause, Values};
 use crate::space::Space;
 use crate::tracked::Tracked;
 
@@ -40,13 +40,14 @@ enum Part {
 
 impl Region {
     /// Replaces the tables by these. All other parts of tables and drafts are dropped; publishing
-    /// frees their memory bit by bit.
+    /// frees their memory bit by bit. `image_bytes` has the length of each shown table's records,
+    /// from which their memory is estimated.
     ///
     /// # Panics
     ///
     /// If a change is under way, a part is used twice or does not exist, or clustered records are
     /// separated from their index. Nothing has changed then.
-    pub fn assemble(&mut self, assemblies: &[Assembly]) {
+    pub fn assemble(&mut self, assemblies: &[Assembly], image_bytes: &[u64]) {
         assert!(!self.is_changing(), "a change of the shown tables is under way");
         let (mut tables, mut indexes, mut used) = (Vec::new(), Vec::new(), BTreeSet::new());
         let mut claim = |origin: Origin, part: Part| {
@@ -73,20 +74,18 @@ impl Region {
         std::mem::swap(&mut self.tables, &mut old.0);
         std::mem::swap(&mut self.indexes, &mut old.1);
         let is_used = |table, part| used.contains(&(Origin::Shown(table), part));
-        let pieces = unused(&mut self.space, (&old.0, &old.1), is_used);
-        self.rubble.add(version, pieces);
-        self.drop_unused_drafts(|draft, part| used.contains(&(Origin::Draft(draft), part)));
+        let parts = unused(&mut self.space, (&old.0, &old.1), image_bytes, is_used);
+        self.rubble.add(version, Cause::SchemaChange, parts);
+        let drafts = take(&mut self.aside);
+        let is_used = |draft, part| used.contains(&(Origin::Draft(draft), part));
+        let parts = unused(&mut self.space, (&drafts.tables, &drafts.indexes), &[], is_used);
+        self.rubble.add(drafts.birth, Cause::SchemaChange, parts);
     }
 
     /// Drops all drafts; publishing frees their memory bit by bit.
     pub fn drop_drafts(&mut self) {
-        self.drop_unused_drafts(|_, _| false);
-    }
-
-    fn drop_unused_drafts(&mut self, is_used: impl Fn(usize, Part) -> bool) {
-        let drafts = take(&mut self.aside);
-        let pieces = unused(&mut self.space, (&drafts.tables, &drafts.indexes), is_used);
-        self.rubble.add(drafts.birth, pieces);
+        self.with_drafts(|drafts| (0..drafts.count()).for_each(|draft| drafts.empty(draft)));
+        self.aside = Aside::default();
     }
 
     fn origin(&self, origin: Origin) -> (Table, &[Index]) {
@@ -103,41 +102,82 @@ impl Region {
         !self.rubble.is_empty()
     }
 
+    /// The part of [`Memory::retired_bytes`](crate::Memory::retired_bytes) in dropped tables.
+    pub fn kept_rubble_bytes(&self) -> u64 {
+        self.rubble.waiting_bytes()
+    }
+
+    /// About how much memory all of those objects take.
+    pub(crate) fn rubble_bytes(&self) -> u64 {
+        self.rubble.waiting_bytes() + self.rubble.dropped_bytes()
+    }
+
+    /// True if some of those objects wait for no reader.
+    #[inline]
+    pub(crate) fn has_loose_rubble(&self) -> bool {
+        self.rubble.has_work()
+    }
+
+    /// Frees what none of the `live` versions can see: see [`Space::reclaim`].
+    pub(crate) fn reclaim(&mut self, live: &[u64], objects: usize, is_pressed: bool) {
+        if self.has_rubble() {
+            self.rubble.look_at(live);
+        }
+        self.space.reclaim(live, objects, is_pressed);
+    }
+
+    /// The dead objects and the rubble that readers keep: see [`Space::waiting`].
+    pub(crate) fn waiting(&self) -> impl Iterator<Item = (u64, u64, u64)> {
+        self.space.waiting().chain(self.rubble.waiting())
+    }
+
     /// See [`Rubble::clear`](crate::rubble::Rubble::clear).
-    pub(crate) fn clear_rubble(&mut self, objects: usize, live: &[u64]) -> bool {
-        self.rubble.clear(&mut self.space, objects, live)
+    pub(crate) fn clear_rubble(&mut self, effort: usize, live: &[u64]) -> bool {
+        self.rubble.clear(&mut self.space, effort, live)
     }
 
     /// See [`Rubble::trickle`](crate::rubble::Rubble::trickle).
-    pub(crate) fn trickle_rubble(&mut self, live: &[u64]) -> usize {
-        self.rubble.trickle(&mut self.space, live)
+    pub(crate) fn trickle_rubble(&mut self) -> usize {
+        self.rubble.trickle(&mut self.space)
     }
 }
 
-/// The roots of all parts of one table.
-pub(super) fn pieces_of(space: &mut Space, table: Table, indexes: &[Index]) -> Vec<Piece> {
-    unused(space, (&[Table { first_index: 0, ..table }], indexes), |_, _| false)
+/// All parts of one table, whose records have `image_bytes`.
+pub(super) fn parts_of(
+    space: &mut Space,
+    table: Table,
+    indexes: &[Index],
+    image_bytes: u64,
+) -> Vec<rubble::Part> {
+    unused(space, (&[Table { first_index: 0, ..table }], indexes), &[image_bytes], |_, _| false)
 }
 
-/// The roots of all parts that are not used any more.
+/// The parts that are not used any more.
 fn unused(
     space: &mut Space,
     (tables, indexes): (&[Table], &[Index]),
+    image_bytes: &[u64],
     is_used: impl Fn(usize, Part) -> bool,
-) -> Vec<Piece> {
-    let mut pieces = Vec::new();
+) -> Vec<rubble::Part> {
+    /// The header of a row, and its share of the headers and the table of pages.
+    const ROW_BYTES: u64 = 20;
+    let mut parts = Vec::new();
     for (number, table) in tables.iter().enumerate() {
         if !is_used(number, Part::Places) {
-            pieces.extend(table.free.piece(Values::Numbers));
+            let bytes = table.free_count * size_of::<u32>() as u64;
+            parts.push((Vec::from_iter(table.free.piece(Values::Numbers)), bytes));
         }
         if !is_used(number, Part::Records) {
+            let mut pieces = Vec::new();
             table.records.give_up(space, &mut pieces);
+            parts.push((pieces, image_bytes.get(number).unwrap_or(&0) + table.live * ROW_BYTES));
         }
         for (position, index) in indexes_in(tables, indexes, number).iter().enumerate() {
             if !is_used(number, Part::Index(position)) {
-                pieces.extend(index.tree.piece().into_iter().chain(index.trie.piece()));
+                parts.push((Vec::from_iter(index.tree.piece()), index.tree.bytes()));
+                parts.push((Vec::from_iter(index.trie.piece()), index.trie.bytes()));
             }
         }
     }
-    pieces
+    parts
 }

@@ -10,10 +10,11 @@ use std::mem::swap;
 
 use super::{Index, IndexShape, Region, Table, push_table};
 use crate::reader::Reader;
+use crate::rubble::Cause;
 use crate::tracked::Tracked;
 
-/// Smaller drafts are not worth joining the free places of the region.
-const SPARING_FROM_BYTES: u64 = 1 << 20;
+/// Smaller drafts keep few pages from going back, wherever they stand.
+const APART_BYTES: u64 = 256 << 10;
 
 /// The tables of a region that are not in its own lists: the drafts or, while [`Drafts`] exists,
 /// the shown tables.
@@ -23,8 +24,11 @@ pub(super) struct Aside {
     pub(super) indexes: Tracked<Index>,
     /// The version in which the objects of drafts are born.
     pub(super) birth: u64,
-    /// The memory that the drafts take.
+    /// The memory that the drafts take, together and each.
     pub(super) used_bytes: u64,
+    bytes: Vec<u64>,
+    /// False under a limit of the process, where a copy may need the gaps of its original.
+    can_stand_apart: bool,
 }
 
 /// Access to the drafts of a region. The methods are those of [`Region`], with numbers of drafts in
@@ -33,8 +37,6 @@ pub struct Drafts<'r> {
     region: &'r mut Region,
     /// The version that the region is making.
     version: u64,
-    /// The memory that the shown tables and old versions take.
-    others_bytes: u64,
 }
 
 impl Region {
@@ -47,12 +49,12 @@ impl Region {
         assert!(!self.is_changing(), "a change of the shown tables is under way");
         if self.aside.tables.is_empty() {
             self.aside.birth = self.space.version();
+            self.aside.can_stand_apart = quorate_forks::limits::limit_bytes().is_none();
         }
-        let others_bytes = self.memory().used_bytes;
         let version = self.space.work_in(self.aside.birth);
-        self.space.set_sparing(self.aside.used_bytes > SPARING_FROM_BYTES);
+        self.space.set_copying(self.aside.can_stand_apart && self.aside.used_bytes > APART_BYTES);
         self.exchange();
-        work(&mut Drafts { region: self, version, others_bytes })
+        work(&mut Drafts { region: self, version })
     }
 
     fn exchange(&mut self) {
@@ -68,7 +70,34 @@ impl Drafts<'_> {
         if let Some(position) = clustered_by {
             self.region.cluster(draft, position);
         }
+        self.region.aside.bytes.push(0);
         draft
+    }
+
+    /// Takes all records and entries from a draft; publishing frees their memory bit by bit.
+    pub fn empty(&mut self, draft: usize) {
+        let parts = self.change(draft, |region| region.take_parts(draft, 0));
+        let Region { aside, rubble, .. } = &mut *self.region;
+        let bytes = std::mem::take(&mut aside.bytes[draft]);
+        aside.used_bytes -= bytes;
+        let pieces = parts.into_iter().flat_map(|(pieces, _)| pieces).collect();
+        rubble.add(aside.birth, Cause::SchemaChange, vec![(pieces, bytes)]);
+    }
+
+    pub(super) fn count(&self) -> usize {
+        self.region.tables.len()
+    }
+
+    /// Runs a change of one draft, and counts its memory.
+    #[inline]
+    fn change<R>(&mut self, draft: usize, change: impl FnOnce(&mut Region) -> R) -> R {
+        let before = self.region.space.memory().used_bytes;
+        let result = change(self.region);
+        let growth = self.region.space.memory().used_bytes.wrapping_sub(before);
+        let aside = &mut self.region.aside;
+        aside.bytes[draft] = aside.bytes[draft].wrapping_add(growth);
+        aside.used_bytes = aside.used_bytes.wrapping_add(growth);
+        result
     }
 
     /// A reader of the drafts.
@@ -99,22 +128,22 @@ impl Drafts<'_> {
 
     /// See [`Region::put_record`].
     pub fn put_record(&mut self, draft: usize, id: u64, creation: u64, image: &[u8]) {
-        self.region.put_record(draft, id, creation, image);
+        self.change(draft, |region| region.put_record(draft, id, creation, image));
     }
 
     /// See [`Region::remove_record`].
     pub fn remove_record(&mut self, draft: usize, id: u64) {
-        self.region.remove_record(draft, id);
+        self.change(draft, |region| region.remove_record(draft, id));
     }
 
     /// See [`Region::try_add_entry`].
     pub fn try_add_entry(&mut self, draft: usize, position: usize, key: &[u8], id: u64) -> bool {
-        self.region.try_add_entry(draft, position, key, id)
+        self.change(draft, |region| region.try_add_entry(draft, position, key, id))
     }
 
     /// See [`Region::remove_entry`].
     pub fn remove_entry(&mut self, draft: usize, position: usize, key: &[u8], id: u64) -> bool {
-        self.region.remove_entry(draft, position, key, id)
+        self.change(draft, |region| region.remove_entry(draft, position, key, id))
     }
 }
 
@@ -124,7 +153,6 @@ impl Drop for Drafts<'_> {
         let region = &mut *self.region;
         region.exchange();
         region.space.work_in(self.version);
-        region.space.set_sparing(false);
-        region.aside.used_bytes = region.space.memory().used_bytes - self.others_bytes;
+        region.space.set_copying(false);
     }
 }

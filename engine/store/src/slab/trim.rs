@@ -1,141 +1,109 @@
-//! Trimming: the memory of a region that has shrunk goes back to the system.
+//! Trimming: free memory goes back to the system.
 //!
-//! A trim begins once the region has shrunk to a third. It takes all free places out of use, counts
-//! how much of each page they cover, and releases the pages that are free as a whole. That goes in
-//! steps, each in proportion to the work that its caller has just done. A region that grows again
-//! gets its places back at once.
-//!
-//! Invariant: no object is made in a place that a trim holds.
+//! A trim moves all free places into the pool, and then releases the pages that are free as a
+//! whole. That goes in steps, while the slab stays in use. Taking a page again costs a page fault,
+//! so a trim begins only once the region has shrunk to a third, unless its user needs the memory.
 
 use std::ops::Range;
 
-use super::{CLASSES, Slab, units_of};
+use super::{MIB_UNITS, Slab};
 use crate::segment::UNIT_BYTES;
 
-const MIB_UNITS: u64 = (1 << 20) / UNIT_BYTES as u64;
-
-/// Less than this is not worth the page faults of taking it again.
+/// A region that has shrunk returns no less than this.
 const WORTH_UNITS: u64 = 32 * MIB_UNITS;
 
-/// A region that grows by this much during a trim needs its free places.
-const GROWTH_UNITS: u64 = 4 * MIB_UNITS;
+/// Nor does any region return less than this, or than a sixteenth of its objects.
+const LEAST_UNITS: u64 = 2 * MIB_UNITS;
 
-/// A trim that is under way.
-#[derive(Debug)]
+/// The state of trimming.
+#[derive(Debug, Default)]
 pub(super) struct Trim {
-    /// The free places, as in the slab, and their units.
-    held: Vec<Vec<u32>>,
-    held_units: u64,
-    /// The units in objects when it began.
-    used_units: u64,
-    /// The class and the position of the next place to count.
-    next_place: (usize, usize),
-    /// For each page that was ever used, how many of its units the counted places cover.
-    covered: Vec<u32>,
-    /// The next page to look at, once all places are counted.
-    next_page: usize,
+    stage: Stage,
+    /// The least that was idle since the last trim. It lies between objects, or is used again.
+    kept_units: u64,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Stage {
+    #[default]
+    Over,
+    /// The memory that is freed next is not likely to be used again.
+    Asked,
+    Draining,
+    Releasing {
+        page: u32,
+    },
+}
+
+/// The most work of one step.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Effort {
+    pub(crate) places: usize,
+    pub(crate) pages: usize,
 }
 
 impl Slab {
-    /// True if a trim is under way, or should begin.
-    #[inline]
-    pub(crate) fn is_trim_due(&self) -> bool {
-        // The peak is that since the last trim, so memory that went back is not counted again.
-        let shrunk_units = self.peak_units - self.used_units;
-        self.trim.is_some() || shrunk_units >= WORTH_UNITS.max(2 * self.used_units)
+    /// Makes the next [`Slab::begin_trim_if_due`] as strict as under pressure.
+    pub(crate) fn ask_for_trim(&mut self) {
+        if self.trim.stage != Stage::Draining {
+            let is_under_way = self.is_trimming();
+            self.trim.stage = if is_under_way { Stage::Draining } else { Stage::Asked };
+        }
     }
 
-    /// Takes a step of a trim. It looks at about `effort` places or pages, and shows ranges of
-    /// whole pages, in bytes, that hold no object.
+    /// True while a trim needs further steps.
+    #[inline]
+    pub(crate) fn is_trimming(&self) -> bool {
+        !matches!(self.trim.stage, Stage::Over | Stage::Asked)
+    }
+
+    /// True if a trim is under way now. `is_pressed`: the region has more memory than it should.
+    #[inline]
+    pub(crate) fn begin_trim_if_due(&mut self, is_pressed: bool) -> bool {
+        if self.is_trimming() {
+            return true;
+        }
+        let idle_units = self.idle_units();
+        self.trim.kept_units = self.trim.kept_units.min(idle_units);
+        let least_units = match is_pressed || self.trim.stage == Stage::Asked {
+            true => LEAST_UNITS.max(self.used_units / 16),
+            false => WORTH_UNITS.max(2 * self.used_units),
+        };
+        let is_due = idle_units - self.trim.kept_units >= least_units;
+        self.trim.stage = if is_due { Stage::Draining } else { Stage::Over };
+        is_due
+    }
+
+    /// Takes a step of a trim. It shows ranges of whole pages, in bytes, that hold no object, and
+    /// `release` says whether the system took their memory.
     #[cold]
     pub(crate) fn trim(
         &mut self,
         page_bytes: usize,
-        effort: usize,
-        mut release: impl FnMut(Range<usize>),
+        effort: Effort,
+        mut release: impl FnMut(Range<usize>) -> bool,
     ) {
-        let page_units = page_bytes / UNIT_BYTES;
-        let fresh = self.next as usize..self.end.min(self.touched) as usize;
-        let trim = self.trim.get_or_insert_with(|| {
-            Box::new(Trim {
-                held: std::mem::replace(&mut self.free, vec![Vec::new(); CLASSES]),
-                held_units: std::mem::take(&mut self.free_units),
-                used_units: self.used_units,
-                next_place: (0, 0),
-                covered: vec![0; self.touched as usize / page_units],
-                next_page: 0,
-            })
+        if self.trim.stage == Stage::Draining && self.drain(effort.places) < effort.places {
+            self.trim.stage = Stage::Releasing { page: 0 };
+            self.trim.kept_units = self.idle_units();
+        }
+        let Stage::Releasing { page } = self.trim.stage else { return };
+        let page_units = (page_bytes / UNIT_BYTES) as u32;
+        let pages = self.touched / page_units;
+        let end = (page as usize).saturating_add(effort.pages).min(pages as usize) as u32;
+        let before = self.pool.released_units();
+        self.pool.release(page..end, page_units, |units| {
+            release(units.start as usize * UNIT_BYTES..units.end as usize * UNIT_BYTES)
         });
-        let effort = trim.count(page_units, effort);
-        let is_free = |page: &usize| {
-            let (start, end) = (page * page_units, (page + 1) * page_units);
-            trim.covered[*page] as usize == page_units || fresh.start <= start && end <= fresh.end
-        };
-        let end = trim.next_page.saturating_add(effort).min(trim.covered.len());
-        let mut free = (trim.next_page..end).filter(is_free).peekable();
-        while let Some(first) = free.next() {
-            let mut last = first;
-            while let Some(next) = free.next_if_eq(&(last + 1)) {
-                last = next;
-            }
-            release(first * page_units * UNIT_BYTES..(last + 1) * page_units * UNIT_BYTES);
-        }
-        trim.next_page = end;
-        if end == trim.covered.len() {
-            // The places that were freed since it began are for the next trim.
-            self.peak_units = trim.used_units.max(self.used_units);
-            self.end_trim();
-        }
+        // The places that were freed since the pages were begun are for the next trim.
+        let released_units = self.pool.released_units() - before;
+        self.trim.kept_units = self.trim.kept_units.saturating_sub(released_units);
+        self.trim.stage = if end == pages { Stage::Over } else { Stage::Releasing { page: end } };
     }
 
-    /// Ends a trim if a promise of `units` may need the places that it holds.
-    #[inline]
-    pub(crate) fn end_trim_for(&mut self, units: u64) {
-        if self.trim.is_some() && u64::from(self.fresh_units()) < units {
-            self.end_trim();
-        }
-    }
-
-    #[inline]
-    pub(super) fn end_trim_if_grown(&mut self) {
-        if self.trim.as_ref().is_some_and(|trim| self.used_units > trim.used_units + GROWTH_UNITS) {
-            self.end_trim();
-        }
-    }
-
-    #[cold]
-    fn end_trim(&mut self) {
-        let Some(trim) = self.trim.take() else { return };
-        self.free_units += trim.held_units;
-        for (free, held) in self.free.iter_mut().zip(trim.held) {
-            // The places that were freed meanwhile have their memory, so they are used first.
-            let newer = std::mem::replace(free, held);
-            free.extend(newer);
-        }
-    }
-}
-
-impl Trim {
-    /// Counts places, and returns the effort that is left once all are counted.
-    fn count(&mut self, page_units: usize, mut effort: usize) -> usize {
-        while let (class, position) = self.next_place
-            && class < CLASSES
-        {
-            let Some(start) = self.held[class].get(position) else {
-                self.next_place = (class + 1, 0);
-                continue;
-            };
-            if effort == 0 {
-                return 0;
-            }
-            let (start, end) = (*start as usize, (*start + units_of(class)) as usize);
-            for page in start / page_units..end.div_ceil(page_units).min(self.covered.len()) {
-                let part = end.min((page + 1) * page_units) - start.max(page * page_units);
-                self.covered[page] += part as u32;
-            }
-            (self.next_place, effort) = ((class, position + 1), effort - 1);
-        }
-        effort
+    /// The units that have memory and no object.
+    fn idle_units(&self) -> u64 {
+        self.resident_units().saturating_sub(self.used_units)
     }
 }
 
@@ -150,75 +118,73 @@ mod tests {
 
     const PAGE_BYTES: usize = 4096;
     const ALL: u32 = (256 * MIB_UNITS) as u32;
+    const SHORT: Effort = Effort { places: 500, pages: 500 };
+    const WHOLE: Effort = Effort { places: usize::MAX, pages: usize::MAX };
 
     fn take(slab: &mut Slab, objects: &mut BTreeMap<u32, u32>, units: u32) {
-        slab.end_trim_for(2 * u64::from(units));
         assert!(slab.ensure(2 * u64::from(units)));
         objects.insert(slab.take(units).unwrap().0, units);
     }
 
-    /// About 48 MiB of objects, of which each thousandth stays.
-    fn shrunk() -> (Slab, BTreeMap<u32, u32>) {
+    /// About 137 MiB of objects.
+    fn filled() -> (Slab, BTreeMap<u32, u32>) {
         let (mut slab, mut objects) = (Slab::new(ALL), BTreeMap::new());
         slab.open(ALL);
-        (0..30_000).for_each(|number| take(&mut slab, &mut objects, 1 + number % 200));
-        let mut number = 0;
-        objects.retain(|at, units| {
-            number += 1;
-            number % 1000 == 0 || {
-                slab.give(Address(*at), *units);
-                false
-            }
-        });
+        (0..90_000).for_each(|_| take(&mut slab, &mut objects, 100));
         (slab, objects)
     }
 
     #[test]
     #[cfg_attr(miri, ignore = "too many objects")]
     fn only_pages_without_objects_are_released_while_small_changes_go_on() {
-        let (mut slab, mut objects) = shrunk();
+        let (mut slab, mut objects) = filled();
+        let gone = objects.extract_if(.., |at, _| at / 100 % 1000 != 0);
+        slab.give_all(gone.map(|(at, units)| (Address(at), units)));
         let (mut released, mut steps) = (0, 0);
-        while slab.is_trim_due() {
-            slab.trim(PAGE_BYTES, 500, |bytes| {
+        while slab.begin_trim_if_due(false) {
+            slab.trim(PAGE_BYTES, SHORT, |bytes| {
                 assert!(bytes.start % PAGE_BYTES == 0 && bytes.end % PAGE_BYTES == 0);
                 let before = objects.range(..(bytes.end / UNIT_BYTES) as u32).next_back();
                 let end = before.map_or(0, |(at, units)| at + taken_by(*units));
                 assert!(end as usize * UNIT_BYTES <= bytes.start, "{bytes:?} has an object");
                 released += bytes.len();
+                true
             });
             take(&mut slab, &mut objects, 1 + steps % 200);
             steps += 1;
         }
-        assert!(steps > 50 && released > 44 << 20, "{released} bytes in {steps} steps");
+        assert!(steps > 50 && released > 130 << 20, "{released} bytes in {steps} steps");
+        assert!(slab.resident_units() < 7 * MIB_UNITS);
+        let touched = slab.touched_units();
+        (0..80_000).for_each(|_| take(&mut slab, &mut objects, 100));
+        assert_eq!(slab.touched_units(), touched, "released pages are used again");
+        assert!(slab.resident_units() >= slab.used_units());
     }
 
     #[test]
     #[cfg_attr(miri, ignore = "too many objects")]
     fn memory_that_is_freed_during_a_trim_goes_back_with_the_next() {
-        let (mut slab, mut objects) = (Slab::new(ALL), BTreeMap::new());
-        slab.open(ALL);
-        (0..90_000).for_each(|_| take(&mut slab, &mut objects, 100));
+        let (mut slab, objects) = filled();
         let (late, early): (Vec<_>, Vec<_>) = objects.keys().zip(0..).partition(|it| it.1 % 4 == 0);
         early.into_iter().for_each(|(at, _)| slab.give(Address(*at), 100));
-        slab.trim(PAGE_BYTES, 10, |_| {});
-        slab.end_trim_for(16 * MIB_UNITS);
-        assert!(slab.trim.is_some(), "a large promise alone is no growth");
+        assert!(slab.begin_trim_if_due(false));
+        slab.trim(PAGE_BYTES, Effort { pages: 10, ..WHOLE }, |_| true);
         late.into_iter().for_each(|(at, _)| slab.give(Address(*at), 100));
-        slab.trim(PAGE_BYTES, usize::MAX, |_| {});
-        assert!(slab.is_trim_due());
-        let mut released = 0;
-        slab.trim(PAGE_BYTES, usize::MAX, |bytes| released += bytes.len());
-        assert!(released > 136 << 20 && !slab.is_trim_due(), "{released} bytes");
+        slab.trim(PAGE_BYTES, WHOLE, |_| true);
+        assert!(slab.begin_trim_if_due(false));
+        slab.trim(PAGE_BYTES, WHOLE, |_| true);
+        assert!(slab.resident_units() < MIB_UNITS && !slab.begin_trim_if_due(true));
     }
 
     #[test]
     #[cfg_attr(miri, ignore = "too many objects")]
-    fn a_region_that_grows_during_a_trim_uses_its_free_places() {
-        let (mut slab, mut objects) = shrunk();
-        let touched = u64::from(slab.touched_units());
-        slab.trim(PAGE_BYTES, 10, |_| {});
-        assert!(slab.trim.is_some());
-        (0..10_000).for_each(|number| take(&mut slab, &mut objects, 1 + number % 200));
-        assert!(u64::from(slab.touched_units()) <= touched + 2 * GROWTH_UNITS);
+    fn a_half_goes_back_only_if_it_is_asked_for() {
+        let (mut slab, objects) = filled();
+        slab.give_all(objects.keys().take(45_000).map(|at| (Address(*at), 100)));
+        assert!(!slab.begin_trim_if_due(false));
+        slab.ask_for_trim();
+        assert!(slab.begin_trim_if_due(false));
+        slab.trim(PAGE_BYTES, WHOLE, |_| true);
+        assert!(slab.resident_units() < slab.used_units() + MIB_UNITS);
     }
 }

@@ -13,7 +13,7 @@ use super::Space;
 use crate::loading::spare;
 use crate::mapping::{HUGE_BYTES, expect_file_size};
 use crate::pages::has_addresses;
-use crate::segment::{Address, SEGMENT_MAX_BYTES, Segment, UNIT_BYTES};
+use crate::segment::{Address, SEGMENT_MAX_BYTES, Segment, UNIT_BYTES, spare_beside};
 use crate::slab::Slab;
 
 /// The addresses with which a small space begins.
@@ -29,6 +29,9 @@ const STEP_BYTES: u64 = 1 << 20;
 /// Addresses to leave for the rest of the program: half as many as are taken, within these bounds.
 const SPARE_BYTES: (u64, u64) = (4 << 20, 64 << 20);
 
+/// The memory that [`Space::room_bytes`] keeps back: a 32nd of the limit, within these bounds.
+const MARGIN_BYTES: (u64, u64) = (4 << 20, 64 << 20);
+
 /// The first segment of a space of at most `bytes`, and its slab.
 pub(super) fn begin(bytes: u64, is_shared: bool) -> io::Result<(Segment, Slab)> {
     let most_bytes = bytes.min(SEGMENT_MAX_BYTES);
@@ -38,7 +41,7 @@ pub(super) fn begin(bytes: u64, is_shared: bool) -> io::Result<(Segment, Slab)> 
         expect_file_size(most_bytes)?; // with less it would fail later
     }
     let segment = reserve(STEP_BYTES, first_bytes, |bytes| Segment::reserve(bytes, is_shared))?;
-    let slab = Slab::new(if is_small { units_in(most_bytes) } else { segment.units() });
+    let slab = Slab::new(segment.units());
     Ok((segment, slab))
 }
 
@@ -132,6 +135,7 @@ impl Space {
         }
         // SAFETY: only the owner of the space writes, and no version shows the new segment yet.
         unsafe { self.segment.copy_start_of(old, touched) };
+        self.slab.note_copy();
     }
 
     /// Opens more of the segment until there are `units` fresh ones, if the segment and the system
@@ -149,6 +153,31 @@ impl Space {
         let end = (units as usize * UNIT_BYTES).next_multiple_of(HUGE_BYTES);
         self.segment.mapping().make_huge(self.huge_units as usize * UNIT_BYTES..end);
         self.huge_units = u32::try_from(end / UNIT_BYTES).unwrap_or(u32::MAX);
+    }
+
+    /// How much more its objects may take before a hard limit of the process is near; none without
+    /// such a limit. Asks the system.
+    pub(crate) fn room_bytes(&mut self) -> Option<u64> {
+        let left = crate::machine::left_bytes()?;
+        let used = self.memory().used_bytes;
+        let opened = bytes_in(self.slab.opened_units());
+        // The margin is for the growth of other memory until the next look.
+        let margin = (left.limit_bytes / 32).clamp(MARGIN_BYTES.0, MARGIN_BYTES.1);
+        // Scattered free places may be too short, so a part of the margin must cover them.
+        let usable = self.slab.joined_units() * UNIT_BYTES as u64 + margin / 2;
+        let kept = spare_beside(opened) + margin;
+        // `ulimit -d` does not count shared memory.
+        let data_bytes = left.data_bytes.filter(|_| !self.segment.is_shared());
+        let of_data = data_bytes.map(|free| free + usable.min(opened - used));
+        let of_group = left.group_bytes.map(|free| free + usable.min(self.resident_bytes() - used));
+        let of_memory = of_data.into_iter().chain(of_group).map(|all| all.saturating_sub(kept));
+        // Reserved addresses are taken already, and a move needs all of them again.
+        let of_addresses = left.address_bytes.map(|free| {
+            let can_open = free >= spare_beside(opened);
+            let reach = if can_open { bytes_in(self.segment.units()).max(free) } else { opened };
+            reach.saturating_sub(used + MARGIN_BYTES.0)
+        });
+        of_memory.chain(of_addresses).min()
     }
 
     /// The memory for [`Space::leave_memory`]; none if the system refuses.

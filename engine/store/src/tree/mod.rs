@@ -177,6 +177,11 @@ impl Tree {
         self.nodes
     }
 
+    /// The memory of its nodes and long keys.
+    pub(crate) fn bytes(&self) -> u64 {
+        u64::from(self.nodes) * size_of::<Node>() as u64 + self.long_bytes
+    }
+
     /// The most bytes that this number of changes can take, besides their keys, if a node has at
     /// most `entries_max` entries.
     pub(crate) fn growth_bytes(&self, changes: u64, entries_max: usize) -> u64 {

@@ -14,11 +14,17 @@ pub(super) struct Replaced {
     birth: u64,
     pub(super) death: u64,
     bytes: u64,
+    pub(super) resident_bytes: u64,
 }
 
 impl Replaced {
     pub(super) fn new(region: &Region, death: u64) -> Replaced {
-        Replaced { birth: region.space().floor(), death, bytes: region.memory().used_bytes }
+        Replaced {
+            birth: region.space().floor(),
+            death,
+            bytes: region.memory().used_bytes,
+            resident_bytes: region.space().resident_bytes(),
+        }
     }
 
     /// The newest of the `live` versions, in ascending order, that shows the region.
@@ -71,6 +77,11 @@ impl<M> Writer<M> {
         self.head.versions()
     }
 
+    /// The numbers of the versions of [`Writer::hold`] that were in use at the last reclaim.
+    pub fn held_versions(&self) -> Vec<u64> {
+        self.head.all().filter(|(_, one)| one.is_held).map(|(number, _)| number).collect()
+    }
+
     /// Reclaims, and divides [`Writer::old_bytes`] among the readers. Takes time linear in the
     /// objects of old versions.
     pub fn old_versions(&mut self) -> OldVersions {
@@ -82,7 +93,7 @@ impl<M> Writer<M> {
 
     /// As [`Writer::old_versions`] after its reclaim, if the versions `held` stay.
     pub(super) fn old_versions_beside(&self, held: &[u64]) -> OldVersions {
-        let objects = self.regions.iter().flat_map(|region| region.space().waiting());
+        let objects = self.regions.iter().flat_map(Region::waiting);
         let regions = self.replaced.iter().filter_map(|replaced| {
             Some((replaced.newest_of(&self.live)?, replaced.birth, replaced.bytes))
         });

@@ -60,10 +60,10 @@ fn a_draft_is_shown_from_its_assembly_on_and_freed_after_its_last_reader() {
         fill(&mut writer, clustered_by, has_long);
         assert_eq!((writer.memory().used_bytes, writer.memory().retired_bytes), (0, 0));
         let before = writer.hold(());
-        writer.region_mut(0).assemble(&[all_of(Origin::Draft(0))]);
+        writer.region_mut(0).assemble(&[all_of(Origin::Draft(0))], &[]);
         let shown = writer.hold(());
-        writer.region_mut(0).assemble(&[]);
-        while writer.has_rubble() {
+        writer.region_mut(0).assemble(&[], &[]);
+        while writer.memory().dropped_bytes > 0 {
             writer.publish(());
         }
         fill(&mut writer, None, !has_long);
@@ -85,9 +85,11 @@ fn a_wrong_assembly_changes_nothing() {
     let without_index = vec![Assembly { indexes: Vec::new(), ..whole.clone() }];
     let without_records = vec![Assembly { records: Origin::Shown(0), ..whole.clone() }];
     for wrong in [twice, without_index, without_records, vec![all_of(Origin::Draft(1))]] {
-        assert!(catch_unwind(AssertUnwindSafe(|| writer.region_mut(0).assemble(&wrong))).is_err());
+        assert!(
+            catch_unwind(AssertUnwindSafe(|| writer.region_mut(0).assemble(&wrong, &[]))).is_err()
+        );
     }
-    writer.region_mut(0).assemble(&[whole]);
+    writer.region_mut(0).assemble(&[whole], &[]);
     expect_all(writer.hold(()).reader(0), false);
 }
 
@@ -106,11 +108,13 @@ fn a_large_draft_takes_the_memory_of_a_dropped_table() {
                 drafts.put_record(0, id, 1, &image(id));
             });
         }
-        writer.region_mut(0).assemble(&[Assembly { indexes: vec![], ..all_of(Origin::Draft(0)) }]);
+        writer
+            .region_mut(0)
+            .assemble(&[Assembly { indexes: vec![], ..all_of(Origin::Draft(0)) }], &[]);
         let (reader, memory) = (writer.region(0).reader(), writer.memory());
         assert!((1..=MANY).all(|id| reader.record(0, id).unwrap().image == image(id)));
         assert!(memory.touched_bytes < memory.used_bytes * 3 / 2, "{memory:?}");
-        writer.region_mut(0).assemble(&[]);
+        writer.region_mut(0).assemble(&[], &[]);
         writer.publish(());
         writer.clear_rubble(usize::MAX);
         assert_eq!(writer.memory().used_bytes, 0);

@@ -6,6 +6,7 @@
 mod assembly;
 mod bulk;
 mod clustered;
+mod history;
 mod marks;
 mod memory;
 mod misuse;

@@ -206,6 +206,9 @@ impl Member {
         if node.ending != Ending::No {
             return node.complete(sequence, kind, Err(CommitError::Stopped));
         }
+        if let Some(error) = self.lack_of_memory() {
+            return node.complete(sequence, kind, Err(error));
+        }
         if !self.may_commit(node) {
             node.counters.no_quorum += 1;
             let error = self.no_quorum(node);

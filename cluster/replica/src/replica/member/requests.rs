@@ -41,6 +41,9 @@ impl Member {
         if node.ending != Ending::No {
             return node.complete(sequence, kind, Err(CommitError::Stopped));
         }
+        if let Some(error) = self.lack_of_memory() {
+            return node.complete(sequence, kind, Err(error));
+        }
         if !self.may_commit(node) {
             node.counters.no_quorum += 1;
             return node.complete(sequence, kind, Err(self.no_quorum(node)));

@@ -2,8 +2,10 @@
 //!
 //! Nothing of the item is applied. The member publishes the items before it, pauses its engine as
 //! for a job (see `work`), and tries again. Meanwhile it serves reads of the older state.
+//! It refuses its own writes: it could not see them commit, nor retry them after a conflict.
 
 use quorate_consensus::Ticks;
+use quorate_engine::CommitError;
 
 use super::super::node::Node;
 use super::Member;
@@ -21,7 +23,8 @@ const LASTING_MS: Ticks = 500;
 #[derive(Debug)]
 pub(super) struct Shortage {
     since: Ticks,
-    is_lasting: bool,
+    /// The error for its own writes, once the shortage has lasted.
+    lasting: Option<CommitError>,
 }
 
 impl Member {
@@ -29,9 +32,10 @@ impl Member {
     #[cold]
     pub(super) fn wait_for_memory(&mut self, node: &mut Node) {
         let shortage =
-            self.work.shortage.get_or_insert(Shortage { since: node.now, is_lasting: false });
+            self.work.shortage.get_or_insert(Shortage { since: node.now, lasting: None });
         let waited_ms = node.now.saturating_sub(shortage.since);
-        if waited_ms >= LASTING_MS && !std::mem::replace(&mut shortage.is_lasting, true) {
+        if waited_ms >= LASTING_MS && shortage.lasting.is_none() {
+            shortage.lasting = Some(node.applier.out_of_memory());
             warn!(index = node.applier.applied().next().0, "this node {OUT_OF_MEMORY}");
         }
         node.applier.pause(node.now, waited_ms.clamp(PAUSE_MS.0, PAUSE_MS.1));
@@ -39,12 +43,18 @@ impl Member {
 
     /// An item is applied.
     pub(super) fn end_shortage(&mut self) {
-        if self.work.shortage.take().is_some_and(|shortage| shortage.is_lasting) {
+        if self.work.shortage.take().is_some_and(|shortage| shortage.lasting.is_some()) {
             info!("this node has memory again, and catches up");
         }
     }
 
     pub(in super::super) fn is_out_of_memory(&self) -> bool {
-        self.work.shortage.as_ref().is_some_and(|shortage| shortage.is_lasting)
+        self.work.shortage.as_ref().is_some_and(|shortage| shortage.lasting.is_some())
+    }
+
+    /// The refusal of an own write, if this follower is out of memory.
+    #[inline]
+    pub(super) fn lack_of_memory(&self) -> Option<CommitError> {
+        self.work.shortage.as_ref().filter(|_| !self.is_leading())?.lasting.clone()
     }
 }

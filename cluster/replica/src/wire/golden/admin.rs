@@ -47,8 +47,21 @@ pub(super) fn add(lines: &mut Lines) {
         asked_us: 1,
         answer: health.map(Box::new),
         has_older_guest: false,
+        memory: None,
     });
     lines.add_part("checkup", &checkups, Checkup::encode, Checkup::decode);
+    let reports = [None, Some(3)].map(|capacity_bytes| Checkup {
+        asked_us: 0,
+        answer: None,
+        has_older_guest: false,
+        memory: Some(quorate_engine::MemoryReport {
+            used_bytes: 1,
+            live_bytes: 2,
+            is_default: true,
+            capacity_bytes,
+        }),
+    });
+    lines.add_part("memory report", &reports, Checkup::encode, Checkup::decode);
 }
 
 fn requests() -> Vec<AdminRequest> {

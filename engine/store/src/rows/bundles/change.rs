@@ -143,7 +143,10 @@ impl Bundles {
     }
 
     fn replace_home(&mut self, space: &mut Space, id: u32, encoded: u32) {
-        let old = Home::decoded(self.homes.set(space, id.into(), encoded));
+        let old = Home::decoded(match encoded {
+            0 => self.homes.remove(space, id.into()),
+            _ => self.homes.set(space, id.into(), encoded),
+        });
         self.unlisted -= u32::from(old.is_some_and(|old| !old.is_listed));
     }
 

@@ -218,6 +218,14 @@ impl Bundles {
         }
     }
 
+    /// Prefetches the headers of the bundles that have these ids.
+    pub(super) fn prefetch_many(&self, segment: &Segment, ids: &[u64]) {
+        ids.iter().for_each(|id| _ = self.homes.prefetch(segment, *id));
+        for home in ids.iter().filter_map(|id| self.home(segment, *id)) {
+            Bundle::prefetch_header(segment, self.address(segment, home.number));
+        }
+    }
+
     /// The row of the record with this id.
     pub(super) fn row<'s>(&self, segment: &'s Segment, id: u64) -> Option<&'s [u8]> {
         let Found { bundle, row, .. } = self.find(segment, id)?;
@@ -246,6 +254,24 @@ impl Bundles {
                 None => last = up_to(last.checked_sub(1)?)?,
             }
         }
+    }
+
+    /// Shows the records of the bundles that were born in `version` or later.
+    pub(super) fn each_written_since(
+        &self,
+        space: &Space,
+        version: u64,
+        show: &mut impl FnMut(u64, Stored<'_>),
+    ) {
+        let segment = space.segment();
+        self.addresses.each_set_since(space, version, &mut |key, at| {
+            if key.is_multiple_of(2) && space.birth(Address(at)) >= version {
+                let bundle = Bundle::at(segment, Address(at));
+                for (row, id) in bundle.ids.iter().enumerate() {
+                    bundle.record(segment, row).inspect(|record| show((*id).into(), *record));
+                }
+            }
+        });
     }
 
     /// The first id at which the invariants are broken, given the ids of the index in its order; 0
