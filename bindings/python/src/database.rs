@@ -419,6 +419,7 @@ impl Database {
         told.set_item("used_bytes", statistics.used_bytes)?;
         told.set_item("allowed_bytes", statistics.allowed_bytes)?;
         told.set_item("memory_bytes", statistics.memory_bytes)?;
+        told.set_item("resident_bytes", statistics.resident_bytes)?;
         told.set_item("commits", statistics.commits)?;
         told.set_item("conflicts", statistics.conflicts)?;
         told.set_item("failures", statistics.failures)?;

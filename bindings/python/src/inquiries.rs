@@ -93,6 +93,7 @@ impl Inquiries {
         if let Some(last) = &*self.last.lock() {
             statistics.allowed_bytes = last.allowed_bytes;
             statistics.memory_bytes = last.memory_bytes;
+            statistics.resident_bytes = last.resident_bytes;
             statistics.commits = last.commits;
             statistics.conflicts = last.conflicts;
             statistics.failures = last.failures;

@@ -158,6 +158,8 @@ fn memory(text: &mut Text, facts: &Facts) {
     text.value(statistics.memory_bytes);
     text.gauge("memory_retired_bytes", "The memory that only old snapshots still need.");
     text.value(statistics.retired_bytes);
+    text.gauge("memory_resident_bytes", "All memory for the data, with free space and copies.");
+    text.value(statistics.resident_bytes);
     text.counter("expired_records_total", "Records deleted by expires and keep rules.");
     text.value(statistics.expired);
     text.gauge("expiry_lag_seconds", "For how long the most overdue record has been due.");

@@ -180,6 +180,8 @@ class Statistics(TypedDict):
     used_bytes: int
     allowed_bytes: int
     memory_bytes: int
+    resident_bytes: int
+    """All memory for the data: ``memory_bytes``, free space, and a copy that is being made."""
     commits: int
     conflicts: int
     failures: int
