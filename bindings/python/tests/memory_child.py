@@ -7,6 +7,7 @@ the memory by which its process grows is the database's.
 
 from __future__ import annotations
 
+import ctypes
 import json
 import resource
 import sys
@@ -49,6 +50,9 @@ class Program:
     def call(self, method: str, *arguments: Any) -> Any:
         """Any method of the database whose result is JSON."""
         return getattr(self.db, method)(*arguments)
+
+    def trim_heap(self) -> None:
+        ctypes.CDLL(None).malloc_trim(0)
 
     def sql(self, statement: str) -> None:
         self.db.sql(statement)

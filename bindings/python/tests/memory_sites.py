@@ -169,9 +169,11 @@ class Site(ExitStack[None]):
         eventually(holds, holder)
 
     def check_account(self, holder: Process) -> None:
-        """The two figures are of different moments, so they need only agree once it is quiet."""
+        """The two figures are of different moments, so they need only agree once it is quiet.
+        What the allocator keeps of past transactions and buffers is no part of the account."""
 
         def agrees() -> bool:
+            holder.do("trim_heap")
             taken = holder.resident_bytes()
             counted = holder.do("call", "statistics").get("resident_bytes", taken)
             if abs(taken - counted) > self.slack_bytes:
