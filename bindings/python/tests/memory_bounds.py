@@ -3,8 +3,8 @@
 ``L`` is the memory limit. Resident memory is counted from what the process took when it was empty.
 
 1. With no old reader and no background work, whatever the sizes do: 1.3 L.
-2. With forgotten readers: 2 L, 8 MiB and one commit. A standalone database refuses commits, a node
-   aborts the readers. After the readers end, commits succeed again.
+2. With forgotten readers: 2.2 L, 8 MiB and one commit. A standalone database refuses commits, a
+   node aborts the readers. After the readers end, commits succeed again.
 3. A checkpoint, backup, state transfer or schema change may add a copy of the data while it runs.
 4. Soon after a restart, a conversion or a drop, even if the database is idle: 1.2 times the data,
    unless the records are scattered among freed ones.
@@ -64,7 +64,8 @@ def at_rest(limit_bytes: int) -> Bound:
 
 
 def with_readers(limit_bytes: int) -> Bound:
-    return Bound(f"bound 2 (L = {mib(limit_bytes)})", 2 * limit_bytes + 8 * MIB + COMMIT_BYTES)
+    """The versions may take twice the limit, and free places lie between them."""
+    return Bound(f"bound 2 (L = {mib(limit_bytes)})", 2.2 * limit_bytes + 8 * MIB + COMMIT_BYTES)
 
 
 def given_back(memory_bytes: float) -> Bound:

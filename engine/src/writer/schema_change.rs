@@ -237,6 +237,7 @@ impl Writer {
             all.apply(id);
         }
         self.store.clear_rubble(CLEARED_AT_SWITCH);
+        self.store.do_upkeep(); // begins to give memory back, even if nothing was dropped
         self.assert_invariants();
     }
 

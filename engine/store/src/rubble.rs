@@ -22,8 +22,8 @@ const TRICKLE: usize = 8;
 /// The effort after which objects are freed: under a millisecond.
 const SLICE: usize = 4096;
 
-/// The effort for the version that empties a table: about ten milliseconds.
-const WITH_EMPTYING: usize = 1 << 17;
+/// The effort for the version that empties a table: a few milliseconds.
+const WITH_EMPTYING: usize = 1 << 14;
 
 /// So many pieces of a heap are taken apart although a reader sees them.
 const SEEN_PIECES: i64 = 1024;
@@ -188,6 +188,12 @@ impl Rubble {
             }
         }
         self.count();
+    }
+
+    /// Lets the memory that is free go back to the system, and later that of each present heap.
+    pub(crate) fn give_all_back(&mut self, space: &mut Space) {
+        self.heaps.iter_mut().for_each(|heap| heap.cause = Cause::SchemaChange);
+        space.ask_for_trim();
     }
 
     /// Lets the heaps go on whose readers have ended. `live` ascends.

@@ -80,6 +80,7 @@ impl Region {
         let is_used = |draft, part| used.contains(&(Origin::Draft(draft), part));
         let parts = unused(&mut self.space, (&drafts.tables, &drafts.indexes), &[], is_used);
         self.rubble.add(drafts.birth, Cause::SchemaChange, parts);
+        self.rubble.give_all_back(&mut self.space);
     }
 
     /// Drops all drafts; publishing frees their memory bit by bit.
