@@ -56,6 +56,12 @@ class Process(Child):
         shared = max(status["RssShmem"], self._shared_file_bytes())
         return status["RssAnon"] + shared - self.empty_bytes
 
+    def trimmed_bytes(self) -> int:
+        """Without what the allocator keeps of past transactions and buffers. That is not the
+        database's to count or to give back."""
+        self.do("trim_heap")
+        return self.resident_bytes()
+
     def peak_bytes(self) -> int:
         """The most since ``forget_peak``. The kernel's figure includes the program's code."""
         status = self._status()

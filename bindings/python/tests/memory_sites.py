@@ -154,7 +154,7 @@ class Site(ExitStack[None]):
         the database stays idle until it has come down to the guess."""
 
         def holds() -> bool:
-            taken = holder.resident_bytes()
+            taken = holder.trimmed_bytes()
             sizes = holder.do("call", "statistics")
             # `memory_bytes` would also excuse an old copy that nobody has freed.
             at_most = bounds.allocated_at_most(sizes["used_bytes"])
@@ -163,18 +163,16 @@ class Site(ExitStack[None]):
 
         guess = bounds.given_back(guess_bytes)
         try:
-            until(lambda: self.allows(guess, holder.resident_bytes()), seconds=SETTLE_SECONDS)
+            until(lambda: self.allows(guess, holder.trimmed_bytes()), seconds=SETTLE_SECONDS)
         except TimeoutError:
             holds()
         eventually(holds, holder)
 
     def check_account(self, holder: Process) -> None:
-        """The two figures are of different moments, so they need only agree once it is quiet.
-        What the allocator keeps of past transactions and buffers is no part of the account."""
+        """The two figures are of different moments, so they need only agree once it is quiet."""
 
         def agrees() -> bool:
-            holder.do("trim_heap")
-            taken = holder.resident_bytes()
+            taken = holder.trimmed_bytes()
             counted = holder.do("call", "statistics").get("resident_bytes", taken)
             if abs(taken - counted) > self.slack_bytes:
                 both = f"{holder.name} takes {mib(taken)}, and counts {mib(counted)}"
