@@ -13,9 +13,9 @@
 //! this node really uses, with old versions, bounds the certifier's admissions. A write set in the
 //! log is applied beyond both; the oldest readers end instead (`writer::readers`).
 //!
-//! The formula charges small records several times what they take. So the default limit *stretches*:
-//! it allows as many bytes by the formula as would really fill a third of the RAM, if all records
-//! were like the present ones. That is only an opinion of the node that admits a commit.
+//! The formula charges small records several times what they take. So the default limit
+//! *stretches*: it allows as many bytes by the formula as would really fill a third of the RAM, if
+//! all records were like the present ones. That is the opinion of the node that admits a commit.
 //!
 //! Hard limits, such as `ulimit -d`, are apart from all this. Each node says how much it could
 //! still hold under its own, and the leader admits what a quorum can.

@@ -57,6 +57,7 @@ const ALLOWED: &[(&str, &str, &str)] = &[
         "Instant::now",
         "a node's limit on its own open transactions; no decision depends on it",
     ),
+    ("engine/forks/src/lib.rs", "thread::sleep", "in a fork's handler, which may take no lock"),
     ("schema/src/now.rs", "SystemTime::now", "a default, which the inserting program alone reads"),
     ("sqlite/src/files.rs", "thread::sleep", "at the process's exit, which may take no lock"),
     ("sqlite/src/locks.rs", "thread::sleep", "SQLite asks for it"),

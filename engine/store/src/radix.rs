@@ -189,8 +189,8 @@ impl Radix {
         remove_below(space, self.root, self.levels - 1, key)
     }
 
-    /// [`Radix::set`] of a key above all that were ever set. As a rule it copies no node, so readers
-    /// must never ask for a key above the greatest of their version: see `mark`.
+    /// [`Radix::set`] of a key above all that were ever set. As a rule it copies no node, so
+    /// readers must never ask for a key above the greatest of their version: see `mark`.
     pub(crate) fn append(&mut self, space: &mut Space, key: u64, value: u32) {
         self.reach(space, key);
         let mut at = self.root;

@@ -184,6 +184,8 @@ pub struct Region {
     indexes: Tracked<Index>,
     aside: Aside,
     rubble: Rubble,
+    /// The version of the last schema change, until all that older ones had is freed and trimmed.
+    trim_from: Option<u64>,
     seed: u64,
     workshop: Workshop,
     bucket_max: usize,
@@ -222,6 +224,7 @@ impl Region {
             indexes: Tracked::default(),
             aside: Aside::default(),
             rubble: Rubble::default(),
+            trim_from: None,
             seed,
             workshop: Workshop::default(),
             bucket_max: BUCKET_MAX,

@@ -2,7 +2,7 @@
 //!
 //! Dropping a large table at once would stop the writer, so only its roots are noted, as one *heap*
 //! for each of its parts. Each piece is then taken apart by the module that made it: the objects
-//! that it leads to become pieces, and the piece itself dies, in the version that dropped the table.
+//! that it leads to become pieces, and the piece itself dies in the version that dropped the table.
 //!
 //! A dead object that a reader may see takes an entry in a list, and a piece takes nothing. So a
 //! heap waits for a reader once that has been found to see most of its pieces. From then on its
@@ -188,12 +188,6 @@ impl Rubble {
             }
         }
         self.count();
-    }
-
-    /// Lets the memory that is free go back to the system, and later that of each present heap.
-    pub(crate) fn give_all_back(&mut self, space: &mut Space) {
-        self.heaps.iter_mut().for_each(|heap| heap.cause = Cause::SchemaChange);
-        space.ask_for_trim();
     }
 
     /// Lets the heaps go on whose readers have ended. `live` ascends.

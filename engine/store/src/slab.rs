@@ -17,8 +17,8 @@
 //! Hence a class that is still growing keeps its places, nodes of indexes get fresh memory in
 //! stretches of their own, and the copy of a table stays out of the gaps of the original.
 //!
-//! Only fresh memory can be promised. When it runs out, [`Slab::ensure`] uses a range of the pool as
-//! fresh memory. `trim` gives free memory back to the system.
+//! Only fresh memory can be promised. When it runs out, [`Slab::ensure`] uses a range of the pool
+//! as fresh memory. `trim` gives free memory back to the system.
 //!
 //! Invariants: each unit behind the first ones is in exactly one object, one free place, the pool,
 //! or fresh; after `ensure(n)` objects of `n` units together can be taken without asking again.

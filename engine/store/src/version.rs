@@ -390,7 +390,9 @@ impl<M> Writer<M> {
         /// Less than this is not worth a thread.
         const MUCH_BYTES: u64 = 1 << 20;
         self.has_upkeep = self.regions.iter().any(|it| {
-            it.space().is_trimming() || it.has_rubble() && it.rubble_bytes() > MUCH_BYTES
+            it.space().is_trimming()
+                || it.has_rubble() && it.rubble_bytes() > MUCH_BYTES
+                || it.bytes_to_trim() > 2 * MUCH_BYTES
         });
     }
 

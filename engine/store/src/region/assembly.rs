@@ -80,7 +80,7 @@ impl Region {
         let is_used = |draft, part| used.contains(&(Origin::Draft(draft), part));
         let parts = unused(&mut self.space, (&drafts.tables, &drafts.indexes), &[], is_used);
         self.rubble.add(drafts.birth, Cause::SchemaChange, parts);
-        self.rubble.give_all_back(&mut self.space);
+        self.trim_from = Some(version);
     }
 
     /// Drops all drafts; publishing frees their memory bit by bit.
@@ -125,6 +125,21 @@ impl Region {
             self.rubble.look_at(live);
         }
         self.space.reclaim(live, objects, is_pressed);
+        if let Some(version) = self.trim_from
+            && live.first().is_none_or(|oldest| *oldest >= version)
+            && !self.has_rubble()
+            && !self.space.is_unsettled()
+        {
+            self.trim_from = None;
+            self.space.ask_for_trim();
+            self.space.reclaim(live, 0, is_pressed);
+        }
+    }
+
+    /// The memory that may go back once the versions before the last schema change are gone.
+    pub(crate) fn bytes_to_trim(&self) -> u64 {
+        let spare = |_| self.space.resident_bytes().saturating_sub(self.memory().live_bytes());
+        self.trim_from.map_or(0, spare)
     }
 
     /// The dead objects and the rubble that readers keep: see [`Space::waiting`].

@@ -335,7 +335,8 @@ mod tests {
                         }
                         true
                     });
-                    for (page, units) in is_free.chunks(PAGE_UNITS as usize).enumerate() {
+                    let (pages, _) = is_free.as_chunks::<{ PAGE_UNITS as usize }>();
+                    for (page, units) in pages.iter().enumerate() {
                         prop_assert_eq!(is_released[page], !units.contains(&false));
                     }
                 } else {

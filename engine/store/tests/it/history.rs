@@ -70,7 +70,8 @@ proptest! {
         prop_assert_eq!(walked(writer.region(0).reader()), model.clone());
         for (version, then, next) in held {
             let reader = version.reader(0);
-            prop_assert!((0..end).all(|id| reader.record(0, id).is_some() == then.contains_key(&id)));
+            let agrees = |id| reader.record(0, id).is_some() == then.contains_key(&id);
+            prop_assert!((0..end).all(agrees));
             prop_assert_eq!(walked(reader), then);
             let mut shown = BTreeSet::new();
             writer.region(0).each_written_since(0, next, |id, _| assert!(shown.insert(id)));
