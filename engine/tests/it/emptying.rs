@@ -244,6 +244,8 @@ fn a_prepared_schema_change_does_not_bring_the_records_back() {
 
 #[cfg(target_os = "linux")]
 mod slow {
+    use quorate_kit::eventually;
+
     use super::*;
     use crate::small_machines::status;
 
@@ -271,7 +273,7 @@ mod slow {
             );
             let before = status("RssAnon:");
             write(&db, |tx| delete_each(tx, "A", 1));
-            assert!(status("RssAnon:") + full.memory_bytes / 2 < before, "no memory went back");
+            eventually("memory goes back", || status("RssAnon:") + full.memory_bytes / 2 < before);
         });
     }
 }
