@@ -27,6 +27,10 @@ MIB = 1 << 20
 HISTORY_BYTES = MIB
 LOG_KEEP_BYTES = MIB
 
+#: The most log that waits in memory for its fsync. It counts only for peaks, as a quiet database
+#: has none.
+UNSYNCED_BYTES = 16 * MIB
+
 
 def slack_bytes(is_node: bool) -> int:
     """What every bound allows on top: the history, several times one transaction, and a fixed part
@@ -54,6 +58,9 @@ class Bound(NamedTuple):
     def with_copy(self, used_bytes: int) -> Bound:
         copy = allocated_at_most(used_bytes)
         return Bound(f"{self.name} and 3 (a copy of {mib(copy)})", self.size_bytes + copy)
+
+    def with_unsynced_log(self) -> Bound:
+        return Bound(f"{self.name} and the unsynced log", self.size_bytes + UNSYNCED_BYTES)
 
     def __str__(self) -> str:
         return f"{self.name} allows {mib(self.size_bytes)}"

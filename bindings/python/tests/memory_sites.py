@@ -132,8 +132,9 @@ class Site(ExitStack[None]):
 
     def check_peaks(self, bound_of: Callable[[int], Bound]) -> None:
         for holder, limit in zip(self.holders, self.limits, strict=True):
+            bound = bound_of(limit).with_unsynced_log() if self.is_durable else bound_of(limit)
             try:
-                self.check(bound_of(limit), holder, holder.peak_bytes())
+                self.check(bound, holder, holder.peak_bytes())
             except Breach as breach:
                 raise Breach(f"{breach} at its peak; {figures(holder)}") from None
         for worker in self.workers:
