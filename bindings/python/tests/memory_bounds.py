@@ -27,8 +27,7 @@ MIB = 1 << 20
 HISTORY_BYTES = MIB
 LOG_KEEP_BYTES = MIB
 
-#: The most log that waits in memory for its fsync. It counts only for peaks, as a quiet database
-#: has none.
+#: The most log that waits in memory for its fsync. The allocator may keep that until it is trimmed.
 UNSYNCED_BYTES = 16 * MIB
 
 

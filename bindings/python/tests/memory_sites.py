@@ -130,11 +130,13 @@ class Site(ExitStack[None]):
             allowed = f"{bound} and a slack of {mib(self.slack_bytes)}"
             raise Breach(f"{allowed}, but {holder.name} takes {mib(taken_bytes)}")
 
+    def untrimmed(self, bound: Bound) -> Bound:
+        return bound.with_unsynced_log() if self.is_durable else bound
+
     def check_peaks(self, bound_of: Callable[[int], Bound]) -> None:
         for holder, limit in zip(self.holders, self.limits, strict=True):
-            bound = bound_of(limit).with_unsynced_log() if self.is_durable else bound_of(limit)
             try:
-                self.check(bound, holder, holder.peak_bytes())
+                self.check(self.untrimmed(bound_of(limit)), holder, holder.peak_bytes())
             except Breach as breach:
                 raise Breach(f"{breach} at its peak; {figures(holder)}") from None
         for worker in self.workers:
@@ -142,6 +144,8 @@ class Site(ExitStack[None]):
                 raise Breach(f"{worker.name} holds no data, but takes {mib(taken)} of its own")
 
     def await_bound(self, holder: Process, bound: Bound, meanwhile: Callable[[], object]) -> None:
+        bound = self.untrimmed(bound)
+
         def holds() -> bool:
             if not self.allows(bound, taken := holder.resident_bytes()):
                 meanwhile()
