@@ -602,11 +602,13 @@ fn no_memory(used: u64, needed: u64, allowed: u64, wording: Wording) -> Message 
     if used.saturating_add(needed) <= allowed {
         if needed == 0 {
             let cause = format!(
-                "this node is out of memory: the operating system refused more memory ({used} of \
-                 {allowed} allowed bytes are used)"
+                "this process is out of memory: the operating system refused more memory ({used} \
+                 of {allowed} allowed bytes are used)"
             );
-            return Message::new(cause)
-                .advise("Raise its process's limits (ulimit), or write at another node");
+            return Message::new(cause).advise(
+                "Raise its limits (ulimit), use smaller transactions, or in a cluster write at \
+                 another node",
+            );
         }
         let cause = format!(
             "the operating system refused more memory ({used} of {allowed} allowed bytes are used, \
