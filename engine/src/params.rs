@@ -116,6 +116,14 @@ impl DatabaseParams {
         quorate_store::memory_bytes()
     }
 
+    /// The lower of `ulimit -d` and `ulimit -v` in bytes, if a memory limit was set beyond it.
+    #[doc(hidden)]
+    pub fn exceeded_ulimit_bytes(&self) -> Option<u64> {
+        let ulimit_bytes = quorate_forks::limits::limit_bytes()?;
+        let is_exceeded = !self.takes_half_of_memory && self.segment_size_bytes > ulimit_bytes;
+        is_exceeded.then_some(ulimit_bytes)
+    }
+
     /// The same parameters with another size of the history, in bytes.
     #[must_use]
     pub fn with_history_bytes(mut self, history_bytes: u64) -> Self {

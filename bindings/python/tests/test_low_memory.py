@@ -1,6 +1,7 @@
-"""A leader that the operating system gives no more memory."""
+"""A process that the operating system gives no more memory."""
 
-from kit import Child, free_addresses
+import pytest
+from kit import Child, free_addresses, run_python
 
 FULL_LEADER = """
 import pytest, quorate, resource, sys
@@ -22,3 +23,18 @@ print(left, flush=True)
 def test_sql_deletes_need_no_new_stack() -> None:
     with Child.python("-c", FULL_LEADER, *free_addresses(1)) as leader:
         assert leader.hear() == "0"
+
+
+OPENS_UNDER_ULIMIT = """
+import quorate, resource, sys
+resource.setrlimit(resource.RLIMIT_DATA, (150 << 20, -1))
+quorate.open("d", "declare database d;", memory=sys.argv[1] or None).close()
+"""
+
+
+@pytest.mark.parametrize(("memory", "warns"), [("1GiB", True), ("64MiB", False), ("", False)])
+def test_a_memory_limit_beyond_the_ulimit_gets_a_warning(memory: str, warns: bool) -> None:
+    opened = run_python("-c", OPENS_UNDER_ULIMIT, memory)
+    assert opened.returncode == 0, opened.stderr
+    assert ("1024 MiB exceeds the 150 MiB" in opened.stderr) == warns
+    assert bool(opened.stderr) == warns

@@ -10,7 +10,7 @@ use quorate_durable::{Backup, Durability, DurableError, LogWriter, RestoreError}
 use quorate_engine::message::{Advice, Worded, Wording, in_rust};
 use quorate_engine::{Applier, DatabaseParams, Index};
 use quorate_schema::Dictionary;
-use tracing::info;
+use tracing::{info, warn};
 
 use super::Database;
 use super::node::Node;
@@ -126,6 +126,18 @@ impl Options {
     pub fn shared_later(mut self, name: &str) -> Self {
         self.shared = Some((name.to_owned(), true));
         self
+    }
+
+    pub(super) fn warn_of_ulimit(&self) {
+        if let Some(ulimit_bytes) = self.database.exceeded_ulimit_bytes() {
+            warn!(
+                "commits may be refused before the database is full: its memory limit of {} MiB \
+                 exceeds the {} MiB that `ulimit -d` or `ulimit -v` allows this process. Raise \
+                 that limit, or lower the memory limit",
+                self.database.segment_size_bytes >> 20,
+                ulimit_bytes >> 20
+            );
+        }
     }
 }
 

@@ -141,6 +141,7 @@ impl Database {
         mut options: Options,
         open: impl FnOnce(Options) -> Result<Self, OpenError>,
     ) -> Result<Self, OpenError> {
+        options.warn_of_ulimit();
         options.database = options.database.with_shared_memory(options.shared.is_some());
         let (shared, freshness) = (options.shared.take(), options.freshness);
         let place = shared.as_ref().map(|(name, _)| Place::take(name)).transpose()?;
