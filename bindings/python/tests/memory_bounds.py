@@ -12,7 +12,8 @@
    commit is refused.
 6. At the limit, also of ``ulimit -d``, a small delete and an emptying commit, no process ends, and
    afterwards every node that could hold the data commits again. A leader refuses what a quorum
-   cannot hold, and a follower that is out of memory refuses its own writes.
+   cannot hold, and a follower that is out of memory refuses its own writes. The memory of deleted
+   records serves new ones.
 7. ``resident_bytes`` of the statistics agrees with the view from outside.
 """
 

@@ -21,22 +21,17 @@ class CappedWork(Writer):
             follower.do("hold", self.dice.choice([0, 2, 8]) * MIB)
         table = self.dice.choice([*self.tables.values()])
         shape = self.dice.choice([(0, 0), self.draw_shape(), self.draw_shape(), (1000, 0)])
-        held = self.fill_and_empty(table, shape)
-        if held and 0 < (again := self.fill_and_empty(table, shape)) < held / 2:
-            raise Breach(f"bound 6: it held {mib(held)}, but after an emptying only {mib(again)}")
+        if held := self.fill_and_empty(table, shape, 0):
+            self.fill_and_empty(table, shape, held // 2)
 
-    def fill_and_empty(self, table: Table, shape: Shape) -> int:
+    def fill_and_empty(self, table: Table, shape: Shape, least_bytes: int) -> int:
         """The ``used_bytes`` at the limit, or 0 if a node's limit had to be lifted."""
         self.site.lead(0)
         self.process = self.site.holders[0]
-        self.tell(f"step fill: {table.name} with {shape}")
-        with suppress(Refused):
-            while True:
-                self.put(table, self.new_batch(table, shape))
-        held, stuck = self.used_bytes, self.stuck_followers()
-        self.tell(f"    refused at {mib(held)}; out of memory: {[it.name for it in stuck]}")
-        if len(stuck) > 1:
-            raise Breach("bound 6: the leader has admitted what neither follower can hold")
+        stuck = self.fill(table, shape, least_bytes)
+        held = self.used_bytes
+        if not stuck:
+            stuck = self.dice.choice([self.refill_range, self.refill_gaps])(table, shape)
         for follower in stuck:
             self.tell(f"step write at {follower.name}, which is out of memory")
             self.check_refuses(follower, table)
@@ -53,6 +48,48 @@ class CappedWork(Writer):
             self.commit_again(holder, LIMIT)
         self.check_data(self.site.holders)
         return 0 if stuck else held
+
+    def fill(self, table: Table, shape: Shape, least_bytes: int) -> list[Process]:
+        """Inserts until it is refused, and gives the followers that are out of memory then."""
+        self.tell(f"step fill: {table.name} with {shape}, to {mib(least_bytes)} at least")
+
+        def is_full() -> bool:
+            with suppress(Refused):
+                while True:
+                    self.put(table, self.new_batch(table, shape))
+            return self.used_bytes >= least_bytes
+
+        # A checkpoint keeps deleted data until it ends, and nodes report their room a little later.
+        may_wait = self.site.has_checkpoints or self.site.count > 1
+        try:
+            until(is_full, seconds=LIMIT if may_wait else 0)
+        except TimeoutError:
+            raise Breach(f"bound 6: it is refused at {mib(self.used_bytes)} already") from None
+        stuck = self.stuck_followers()
+        names = [it.name for it in stuck]
+        self.tell(f"    refused at {mib(self.used_bytes)}; out of memory: {names}")
+        if len(stuck) > 1:
+            raise Breach("bound 6: the leader has admitted what neither follower can hold")
+        return stuck
+
+    def refill_range(self, table: Table, shape: Shape) -> list[Process]:
+        """The memory of the oldest records serves new ones."""
+        self.tell("step delete a range")
+        held = self.used_bytes
+        while self.used_bytes > 0.8 * held:
+            self.delete(table, next(iter(table.batches.values())))
+        return self.fill(table, shape, (held + self.used_bytes) // 2)
+
+    def refill_gaps(self, table: Table, shape: Shape) -> list[Process]:
+        """Gaps take records of the same size, if they can hold the nodes of an index too. Longer
+        records need other memory, which the followers must have."""
+        self.tell("step delete every second record")
+        held = self.used_bytes
+        for batch in [*table.batches.values()]:
+            self.delete(table, batch, 2)
+        if self.dice.random() < 0.3:
+            return self.fill(table, (3 * sum(shape) + 100, 0), 0)
+        return self.fill(table, shape, (held + self.used_bytes) // 2 if shape[0] >= 1000 else 0)
 
     def delete_by_key(self, table: Table) -> None:
         batches = [*table.batches.values()]

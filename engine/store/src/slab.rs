@@ -198,6 +198,11 @@ impl Slab {
         u64::from(self.pool.longest()) + u64::from(self.fresh_units())
     }
 
+    /// Joins all free places with their neighbours, for [`Slab::joined_units`].
+    pub(crate) fn join_all(&mut self) {
+        self.drain(usize::MAX);
+    }
+
     /// The segment was copied, so all that was touched has memory again.
     pub(crate) fn note_copy(&mut self) {
         if self.released_units() > 0 {

@@ -85,6 +85,8 @@ pub(crate) struct Space {
     segment: Arc<Segment>,
     /// The size of the largest segment that it may move to.
     most_units: u32,
+    /// The most live bytes that [`Space::room_bytes`] has seen.
+    most_live_bytes: u64,
     /// The version in which it moved last.
     moved_in: Option<u64>,
     slab: Slab,
@@ -126,6 +128,7 @@ impl Space {
             slab,
             segment: Arc::new(segment),
             most_units: units_in(bytes),
+            most_live_bytes: 0,
             moved_in: None,
             huge_units: first_huge_unit(is_shared),
             version: 1,

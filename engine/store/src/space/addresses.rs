@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use super::Space;
 use crate::loading::spare;
+use crate::machine::Left;
 use crate::mapping::{HUGE_BYTES, expect_file_size};
 use crate::pages::has_addresses;
 use crate::segment::{Address, SEGMENT_MAX_BYTES, Segment, UNIT_BYTES, spare_beside};
@@ -31,6 +32,9 @@ const SPARE_BYTES: (u64, u64) = (4 << 20, 64 << 20);
 
 /// The memory that [`Space::room_bytes`] keeps back: a 32nd of the limit, within these bounds.
 const MARGIN_BYTES: (u64, u64) = (4 << 20, 64 << 20);
+
+/// Gaps are tried only while this much is left for deletes, which copy what they change.
+const LAST_BYTES: u64 = 1 << 20;
 
 /// The first segment of a space of at most `bytes`, and its slab.
 pub(super) fn begin(bytes: u64, is_shared: bool) -> io::Result<(Segment, Slab)> {
@@ -159,25 +163,49 @@ impl Space {
     /// such a limit. Asks the system.
     pub(crate) fn room_bytes(&mut self) -> Option<u64> {
         let left = crate::machine::left_bytes()?;
-        let used = self.memory().used_bytes;
-        let opened = bytes_in(self.slab.opened_units());
+        self.most_live_bytes = self.most_live_bytes.max(self.memory().live_bytes());
         // The margin is for the growth of other memory until the next look.
         let margin = (left.limit_bytes / 32).clamp(MARGIN_BYTES.0, MARGIN_BYTES.1);
-        // Scattered free places may be too short, so a part of the margin must cover them.
-        let usable = self.slab.joined_units() * UNIT_BYTES as u64 + margin / 2;
-        let kept = spare_beside(opened) + margin;
+        let room = self.room_within(left, margin)?;
+        if room >= margin {
+            return Some(room);
+        }
+        self.slab.join_all();
+        let room = self.room_within(left, margin);
+        // Otherwise the heap could take it, and nothing would be left to try gaps with.
+        self.grow(u64::from(units_in(MARGIN_BYTES.0)));
+        room
+    }
+
+    fn room_within(&mut self, left: Left, margin: u64) -> Option<u64> {
+        let memory = self.memory();
+        let used = memory.used_bytes;
+        let opened = bytes_in(self.slab.opened_units());
+        let joined = self.slab.joined_units() * UNIT_BYTES as u64;
+        let spare = spare_beside(opened);
+        // The gaps that deletes have left may be too short for new records. So they are offered in
+        // steps that the margin could cover. Records that fit leave it whole for the next step.
+        let freed = self.most_live_bytes - memory.live_bytes();
+        let gaps = freed.min(self.slab.free_units() * UNIT_BYTES as u64);
+        let room = |certain: u64, kept: u64| {
+            let step = certain.saturating_sub(LAST_BYTES) / 2;
+            certain.saturating_sub(kept).max(gaps.min(step))
+        };
         // `ulimit -d` does not count shared memory.
         let data_bytes = left.data_bytes.filter(|_| !self.segment.is_shared());
-        let of_data = data_bytes.map(|free| free + usable.min(opened - used));
-        let of_group = left.group_bytes.map(|free| free + usable.min(self.resident_bytes() - used));
-        let of_memory = of_data.into_iter().chain(of_group).map(|all| all.saturating_sub(kept));
+        let of_data = data_bytes.map(|free| room(joined + free.saturating_sub(spare), margin));
+        let resident = joined.saturating_sub(opened.saturating_sub(self.resident_bytes()));
+        // Here nothing keeps the objects out of the spare memory, so half of it covers gaps too.
+        let of_group = left
+            .group_bytes
+            .map(|free| room((resident + free).saturating_sub(spare / 2), spare / 2 + margin));
         // Reserved addresses are taken already, and a move needs all of them again.
         let of_addresses = left.address_bytes.map(|free| {
-            let can_open = free >= spare_beside(opened);
+            let can_open = free >= spare;
             let reach = if can_open { bytes_in(self.segment.units()).max(free) } else { opened };
             reach.saturating_sub(used + MARGIN_BYTES.0)
         });
-        of_memory.chain(of_addresses).min()
+        [of_data, of_group, of_addresses].into_iter().flatten().min()
     }
 
     /// The memory for [`Space::leave_memory`]; none if the system refuses.
