@@ -77,7 +77,7 @@ class CappedWork(Writer):
         self.tell("step delete a range")
         held = self.used_bytes
         while self.used_bytes > 0.8 * held:
-            self.delete(table, next(iter(table.batches.values())))
+            self.delete_many(table, next(iter(table.batches.values())))
         return self.fill(table, shape, (held + self.used_bytes) // 2)
 
     def refill_gaps(self, table: Table, shape: Shape) -> list[Process]:
@@ -86,10 +86,19 @@ class CappedWork(Writer):
         self.tell("step delete every second record")
         held = self.used_bytes
         for batch in [*table.batches.values()]:
-            self.delete(table, batch, 2)
+            self.delete_many(table, batch, 2)
         if self.dice.random() < 0.3:
             return self.fill(table, (3 * sum(shape) + 100, 0), 0)
         return self.fill(table, shape, (held + self.used_bytes) // 2 if shape[0] >= 1000 else 0)
+
+    def delete_many(self, table: Table, batch: Batch, spares_one_in: int = 0) -> None:
+        """A long series of deletes outgrows their reserve while a checkpoint keeps the old data."""
+
+        def deletes() -> bool:
+            self.delete(table, batch, spares_one_in)
+            return True
+
+        until(deletes, "a delete", despite=Breach, seconds=LIMIT * self.site.has_checkpoints)
 
     def delete_by_key(self, table: Table) -> None:
         batches = [*table.batches.values()]
