@@ -32,6 +32,7 @@ mod tests;
 use std::collections::BTreeMap;
 
 use quorate_consensus::{EntryIndex, Identity, Input as CoreInput, Ticks};
+use quorate_engine::MemoryBudget;
 
 use super::super::api::NEVER;
 use super::super::message::{ImageHead, ImageId, ImagePiece, PeerMessage};
@@ -276,7 +277,9 @@ impl Member {
         }
         let keep_bytes = node.log_keep_bytes();
         let mut hold = None;
-        for (peer, tail) in &self.transfers.tails {
+        // A receiver can begin again, but a leader whose allocation fails would abort.
+        let tails = self.transfers.tails.iter().filter(|_| !MemoryBudget::is_nearly_spent());
+        for (peer, tail) in tails {
             let matched = self.core.progress(*peer).map_or(EntryIndex(0), |p| p.matched);
             hold = Some(tail.hold(matched, keep_bytes).and(hold));
         }
