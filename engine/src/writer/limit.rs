@@ -150,6 +150,8 @@ impl Writer {
             // A table that is emptied and filled again has changed only existing data too.
             let kept = (0..REGIONS).map(|number| self.store.region(number).kept_rubble_bytes());
             let most_bytes = (ceiling_bytes - allowed_bytes).max(live_bytes);
+            // The new records must fit too, or the next emptying would have to abort readers.
+            let most_bytes = most_bytes.saturating_sub(needed_bytes.saturating_mul(9) / 8);
             allowed_bytes.checked_sub(live_bytes).ok_or(full)? + most_bytes.min(kept.sum())
         };
         let fits = |memory: Memory| memory.retired_bytes <= old_bytes_max;

@@ -96,6 +96,25 @@ fn emptied_tables_count_as_old_versions_of_the_readers_that_see_them() {
 }
 
 #[test]
+fn a_reload_is_refused_before_an_emptying_would_abort_readers() {
+    const COUNT: u64 = 3400;
+    let db = open(limited(12).with_max_connections(20));
+    let mut connections = Vec::from_iter((0..12).map(|_| db.connect().unwrap()));
+    let mut readers = Vec::new();
+    for connection in &mut connections {
+        write(&db, |tx| empty(tx, "A")).unwrap();
+        if is_full(write(&db, |tx| insert(tx, "A", 0..COUNT, 2000))) {
+            break;
+        }
+        readers.push(connection.begin(Access::ReadOnly, Isolation::Snapshot).unwrap());
+    }
+    assert!((2..12).contains(&readers.len()), "{} readers", readers.len());
+    for reader in &readers {
+        assert_eq!(reader.scan("A").unwrap().count() as u64, COUNT);
+    }
+}
+
+#[test]
 fn a_nearly_full_database_is_emptied_and_filled_again_beside_a_reader() {
     let db = open(limited(32));
     fill(&db, "A", 10_000, 2000);
