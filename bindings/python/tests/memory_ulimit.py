@@ -8,7 +8,7 @@ from dataclasses import replace
 import quorate
 from kit import LIMIT, until
 from memory_bounds import MIB, Breach, mib
-from memory_model import Table, range_as_json
+from memory_model import Batch, Table, range_as_json
 from memory_process import Process
 from memory_writer import Refused, Shape, Writer
 
