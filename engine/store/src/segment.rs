@@ -17,6 +17,7 @@ use std::io;
 use std::ptr::NonNull;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use quorate_forks::limits;
 use zerocopy::{FromBytes, Immutable, IntoBytes};
 
 use crate::mapping::{HUGE_BYTES, Mapping, refusal};
@@ -149,8 +150,11 @@ impl Segment {
             };
             opened.ok().map(|end| (end / UNIT_BYTES) as u32)
         };
-        // By an eighth if that can be had, so that the system is seldom asked.
-        let ahead = if crate::loading::is_frugal() { 0 } else { opened / 8 };
+        // By an eighth, so that the system is seldom asked, unless the heap may need that memory.
+        let is_near = |free_bytes: u64| free_bytes < before as u64 / 8 + 3 * spare as u64;
+        let is_tight =
+            crate::loading::is_frugal() || limits::free_data_bytes().is_some_and(is_near);
+        let ahead = if is_tight { 0 } else { opened / 8 };
         let ample = opened.saturating_add(ahead).clamp(wanted, self.units);
         let now = open(ample).or_else(|| open(wanted))?;
         let now_bytes = u64::from(now) * UNIT_BYTES as u64;

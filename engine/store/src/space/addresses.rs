@@ -33,6 +33,9 @@ const SPARE_BYTES: (u64, u64) = (4 << 20, 64 << 20);
 /// The memory that [`Space::room_bytes`] keeps back: a 32nd of the limit, within these bounds.
 const MARGIN_BYTES: (u64, u64) = (4 << 20, 64 << 20);
 
+/// The default size of the history of commits on a large machine.
+const HISTORY_BYTES_MAX: u64 = 64 << 20;
+
 /// Gaps are tried only while this much is left for deletes, which copy what they change.
 const LAST_BYTES: u64 = 1 << 20;
 
@@ -173,8 +176,18 @@ impl Space {
         self.slab.join_all();
         let room = self.room_within(left, margin);
         // Otherwise the heap could take it, and nothing would be left to try gaps with.
-        self.grow(u64::from(units_in(MARGIN_BYTES.0)));
+        if self.openable_bytes(left).is_some_and(|bytes| bytes >= MARGIN_BYTES.0) {
+            self.grow(u64::from(units_in(MARGIN_BYTES.0)));
+        }
         room
+    }
+
+    /// What `ulimit -d` leaves for the segment; none without it. It does not count shared memory.
+    fn openable_bytes(&self, left: Left) -> Option<u64> {
+        let free = left.data_bytes.filter(|_| !self.segment.is_shared())?;
+        // A series of deletes fills the history, for which the spare memory alone is too small.
+        let history = (left.limit_bytes / 12).min(HISTORY_BYTES_MAX);
+        Some(free.saturating_sub(spare_beside(bytes_in(self.slab.opened_units())) + history))
     }
 
     fn room_within(&mut self, left: Left, margin: u64) -> Option<u64> {
@@ -191,9 +204,7 @@ impl Space {
             let step = certain.saturating_sub(LAST_BYTES) / 2;
             certain.saturating_sub(kept).max(gaps.min(step))
         };
-        // `ulimit -d` does not count shared memory.
-        let data_bytes = left.data_bytes.filter(|_| !self.segment.is_shared());
-        let of_data = data_bytes.map(|free| room(joined + free.saturating_sub(spare), margin));
+        let of_data = self.openable_bytes(left).map(|openable| room(joined + openable, margin));
         let resident = joined.saturating_sub(opened.saturating_sub(self.resident_bytes()));
         // Here nothing keeps the objects out of the spare memory, so half of it covers gaps too.
         let of_group = left
