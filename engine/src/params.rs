@@ -116,7 +116,7 @@ impl DatabaseParams {
         quorate_store::memory_bytes()
     }
 
-    /// The lower of `ulimit -d` and `ulimit -v` in bytes, if a memory limit was set beyond it.
+    /// The lower of `ulimit -d` and `ulimit -v` in bytes, if `segment_size_bytes` is beyond it.
     #[doc(hidden)]
     pub fn exceeded_ulimit_bytes(&self) -> Option<u64> {
         let ulimit_bytes = quorate_forks::limits::limit_bytes()?;

@@ -165,7 +165,10 @@ impl Space {
     /// How much more its objects may take before a hard limit of the process is near; none without
     /// such a limit. Asks the system.
     pub(crate) fn room_bytes(&mut self) -> Option<u64> {
-        let left = crate::machine::left_bytes()?;
+        self.room_under(crate::machine::left_bytes()?)
+    }
+
+    fn room_under(&mut self, left: Left) -> Option<u64> {
         self.most_live_bytes = self.most_live_bytes.max(self.memory().live_bytes());
         // The margin is for the growth of other memory until the next look.
         let margin = (left.limit_bytes / 32).clamp(MARGIN_BYTES.0, MARGIN_BYTES.1);
@@ -260,5 +263,60 @@ fn reserve(
             Ok(segment) if has_addresses(spare_bytes) => return Ok(segment),
             _ => bytes = (bytes / 2).max(least_bytes),
         }
+    }
+}
+
+#[cfg(all(test, not(miri)))]
+mod tests {
+    use super::*;
+
+    const GROUP_BYTES: u64 = 96 << 20;
+
+    /// Makes objects of `units` while a cgroup that holds nothing else is said to have room.
+    fn fill_group(space: &mut Space, units: u32) -> Vec<Address> {
+        let mut objects = Vec::new();
+        loop {
+            let free = GROUP_BYTES.checked_sub(space.resident_bytes()).expect("it was not killed");
+            let left = Left {
+                limit_bytes: GROUP_BYTES,
+                data_bytes: None,
+                address_bytes: None,
+                group_bytes: Some(free),
+            };
+            let count = space.room_under(left).unwrap() / bytes_in(units);
+            if count == 0 {
+                return objects;
+            }
+            for _ in 0..count {
+                assert!(space.ensure(bytes_in(units)));
+                objects.push(space.create_bytes(units));
+            }
+        }
+    }
+
+    /// A space that fills the cgroup with objects of `units`, of which every second is then freed.
+    fn with_gaps(units: u32) -> (Space, usize) {
+        let mut space = Space::new(1 << 30, false).unwrap();
+        let objects = fill_group(&mut space, units);
+        let filled_percent = 100 * space.memory().used_bytes / GROUP_BYTES;
+        assert!((75..95).contains(&filled_percent), "{filled_percent} %");
+        for at in objects.iter().step_by(2) {
+            space.retire(*at, units);
+        }
+        (space, objects.len() / 2)
+    }
+
+    #[test]
+    fn a_full_cgroup_offers_the_gaps_of_deletes() {
+        let (mut space, gaps) = with_gaps(64);
+        let refilled = fill_group(&mut space, 64).len();
+        assert!(refilled >= gaps / 10 * 9, "{refilled} objects in {gaps} gaps");
+    }
+
+    #[test]
+    fn objects_that_fit_no_gap_leave_a_full_cgroup_its_spare_memory() {
+        let (mut space, _) = with_gaps(64);
+        fill_group(&mut space, 256);
+        assert!(space.resident_bytes() <= GROUP_BYTES - MARGIN_BYTES.0);
     }
 }
