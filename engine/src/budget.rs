@@ -89,13 +89,13 @@ impl MemoryBudget {
         quorate_store::resident_bytes().is_some_and(|bytes| bytes > self.usable_bytes / 2)
     }
 
-    /// True if a `ulimit` leaves so little that a buffer which grows further could end the process.
-    /// Asks the system, which takes some microseconds.
+    /// True if a `ulimit` leaves so little that a buffer which grows by `more_bytes` could end the
+    /// process. Asks the system, which takes some microseconds.
     #[doc(hidden)]
-    pub fn is_nearly_spent() -> bool {
+    pub fn is_nearly_spent(more_bytes: u64) -> bool {
         let least_bytes = |limit: u64| (limit / 24).clamp(3 << 20, 48 << 20);
         limits::limit_bytes()
-            .and_then(|limit| Some(limits::free_bytes()? < least_bytes(limit)))
+            .and_then(|limit| Some(limits::free_bytes()? < least_bytes(limit) + more_bytes))
             .unwrap_or(false)
     }
 

@@ -25,15 +25,17 @@
 //!
 //! The open generation cannot close between two boundaries, and 64 very large write sets could fill
 //! the machine. So before it takes another one it forgets its oldest writes, and with them all
-//! closed generations, if it exceeds its part of the memory budget. Only this depends on the node.
+//! closed generations, if it exceeds its part of the memory budget. Near a `ulimit` the history
+//! keeps only its newest part, since a failed allocation would end the process. Only these two
+//! rules depend on the node.
 //!
 //! Invariants:
 //! * each generation starts where the previous one ends, and the open one ends at `last`;
 //! * starts are multiples of [`BOUNDARY`], except the first start after a schema change, a replay
-//!   of the log, or such a burst;
+//!   of the log, such a burst, or a lack of memory;
 //! * every write in `floor+1 ..= last` is in a generation;
 //! * the newest closed generation is kept regardless of its size, so a snapshot that is at most
-//!   [`BOUNDARY`] transactions old can be certified, unless these were such a burst.
+//!   [`BOUNDARY`] transactions old can be certified, unless one of those two rules applied.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -58,6 +60,8 @@ const JOINED_SHARE: u64 = 8;
 const JOINED_MAX_BYTES: u64 = 8 << 20;
 /// The bytes of a generation that are sorted in a microsecond.
 const SORTED_BYTES_PER_US: u64 = 500;
+/// The free memory is looked at whenever the open generation has grown by this much.
+const STEP_BYTES: u64 = 256 << 10;
 
 /// The history of the applied write sets. See the module for the invariants.
 #[derive(Clone, Debug)]
@@ -65,6 +69,10 @@ pub(crate) struct Base {
     limit_bytes: u64,
     /// The limit of the open generation, beside its newest write set.
     burst_bytes: u64,
+    /// See [`MemoryBudget::is_nearly_spent`].
+    is_nearly_spent: fn(u64) -> bool,
+    /// The size of the open generation beyond which the free memory is looked at again.
+    next_look_bytes: u64,
     last: Index,
     /// Oldest first.
     closed: VecDeque<Arc<Generation>>,
@@ -95,6 +103,8 @@ impl Base {
         Base {
             limit_bytes,
             burst_bytes: u64::MAX,
+            is_nearly_spent: |_| false,
+            next_look_bytes: STEP_BYTES,
             last: Index(0),
             closed: VecDeque::new(),
             closed_bytes: 0,
@@ -107,12 +117,14 @@ impl Base {
 
     /// The same base, which keeps to `budget` even during a burst of very large write sets.
     pub(crate) fn within(self, budget: MemoryBudget) -> Base {
-        Base { burst_bytes: budget.history_burst_bytes().max(self.limit_bytes), ..self }
+        let burst_bytes = budget.history_burst_bytes().max(self.limit_bytes);
+        Base { burst_bytes, is_nearly_spent: MemoryBudget::is_nearly_spent, ..self }
     }
 
     /// An empty base with the limits of this base.
     fn emptied(&self) -> Base {
-        Base { burst_bytes: self.burst_bytes, ..Base::new(self.limit_bytes) }
+        let Base { limit_bytes, burst_bytes, is_nearly_spent, .. } = *self;
+        Base { burst_bytes, is_nearly_spent, ..Base::new(limit_bytes) }
     }
 
     /// A base that continues `history`, with the limits of this base.
@@ -185,7 +197,7 @@ impl Base {
     /// Adds the footprint of the transaction at `index`, the one after [`Base::last`].
     pub(crate) fn observe(&mut self, index: Index, footprint: &Footprint) {
         self.advance(index);
-        if self.open.bytes() > self.burst_bytes {
+        if self.open.bytes() > self.next_look_bytes.min(self.burst_bytes) {
             self.make_room_for(footprint);
         }
         if !footprint.adders.is_empty() {
@@ -202,15 +214,35 @@ impl Base {
         self.open.ordered.extend(&footprint.ordered, index);
     }
 
-    /// Shrinks the open generation to half of its limit, unless the write set is small: all small
-    /// ones up to the next boundary add another half at most.
+    /// Forgets old writes if the process or the memory budget has no room for more.
     #[cold]
     fn make_room_for(&mut self, footprint: &Footprint) {
-        let bytes =
+        let new_bytes =
             history::bytes(footprint.written().count() as u64, footprint.ordered.len() as u64);
-        if bytes <= self.burst_bytes / (2 * BOUNDARY) {
-            return;
+        // All small write sets up to the next boundary add half of the burst's limit at most.
+        let is_large = new_bytes > self.burst_bytes / (2 * BOUNDARY);
+        let open_bytes = self.open.bytes();
+        // A hash table that grows takes up to three times its contents, beside its old memory.
+        if (self.is_nearly_spent)(3 * open_bytes) {
+            while self.closed_bytes > 2 * STEP_BYTES {
+                self.drop_oldest();
+            }
+            if open_bytes > STEP_BYTES {
+                self.keep_newest(STEP_BYTES / 2);
+            }
+        } else if is_large && open_bytes > self.burst_bytes {
+            self.keep_newest(self.burst_bytes / 2);
         }
+        self.next_look_bytes = self.open.bytes() + STEP_BYTES;
+    }
+
+    fn drop_oldest(&mut self) {
+        let dropped = self.closed.pop_front().expect("the caller has seen a closed generation");
+        self.closed_bytes -= dropped.bytes();
+    }
+
+    /// Shrinks the open generation to `most_bytes`. The closed ones go if it forgets a write.
+    fn keep_newest(&mut self, most_bytes: u64) {
         let mut open = std::mem::take(&mut self.open).close(self.last);
         let mut written: BTreeMap<Index, (u64, u64)> = BTreeMap::new();
         open.points.iter().for_each(|(_, index)| written.entry(*index).or_default().0 += 1);
@@ -218,7 +250,7 @@ impl Base {
         let (mut points, mut keys) = (0, 0);
         let too_many = written.into_iter().rev().find(|(_, more)| {
             (points, keys) = (points + more.0, keys + more.1);
-            history::bytes(points, keys) > self.burst_bytes / 2
+            history::bytes(points, keys) > most_bytes
         });
         if let Some((floor, _)) = too_many {
             open.points.retain(|(_, index)| *index > floor);
@@ -255,9 +287,9 @@ impl Base {
         self.closed.push_back(Arc::new(full));
         debug_assert!(start.0.is_multiple_of(BOUNDARY), "a history generation ends at {start}");
         while self.closed_bytes > self.limit_bytes && self.closed.len() > 1 {
-            let dropped = self.closed.pop_front().expect("there is more than one");
-            self.closed_bytes -= dropped.bytes();
+            self.drop_oldest();
         }
+        self.next_look_bytes = 0;
     }
 
     /// Joins the newest closed generations, until each is at least twice as large as the next or as
@@ -292,9 +324,8 @@ impl Base {
     /// database: in a cluster the floor must depend on the log only.
     pub(crate) fn forget_before(&mut self, oldest: Index) {
         debug_assert!(oldest <= self.last, "a snapshot at {oldest}, after {}", self.last);
-        while let Some(over) = self.closed.front().filter(|generation| generation.end <= oldest) {
-            self.closed_bytes -= over.bytes();
-            self.closed.pop_front();
+        while self.closed.front().is_some_and(|generation| generation.end <= oldest) {
+            self.drop_oldest();
         }
     }
 
@@ -497,6 +528,27 @@ mod tests {
                 assert!(base.written_after(point, before) && joined.written_after(point, before));
                 assert!(base.range_written_after(&range(point, point), before));
                 assert!(!base.written_after(point, Index(index)));
+            }
+        }
+    }
+
+    #[test]
+    fn near_a_ulimit_only_the_newest_writes_are_kept_and_no_conflict_is_hidden() {
+        for each in [20, 500] {
+            let mut base = Base::new(8 << 20);
+            for number in 1..=600_000 / (4 * each) {
+                if number * each == 50_000 {
+                    base.is_nearly_spent = |_| true;
+                }
+                let many: Vec<u64> = (number * each..(number + 1) * each).collect();
+                base.observe(Index(number), &footprint(&many));
+                base.assert_invariants();
+                assert!(base.floor().0 <= number.saturating_sub(3), "floor {}", base.floor());
+                let oldest = (base.floor().0 + 1) * each;
+                assert!(base.written_after(oldest, base.floor()));
+                assert!(base.range_written_after(&range(oldest, oldest), base.floor()));
+                let bytes = base.closed_bytes + base.open.bytes();
+                assert!(number * each < 60_000 || bytes <= 5 * STEP_BYTES, "{bytes} at {number}");
             }
         }
     }

@@ -33,9 +33,6 @@ const SPARE_BYTES: (u64, u64) = (4 << 20, 64 << 20);
 /// The memory that [`Space::room_bytes`] keeps back: a 32nd of the limit, within these bounds.
 const MARGIN_BYTES: (u64, u64) = (4 << 20, 64 << 20);
 
-/// The default size of the history of commits on a large machine.
-const HISTORY_BYTES_MAX: u64 = 64 << 20;
-
 /// Gaps are tried only while this much is left for deletes, which copy what they change.
 const LAST_BYTES: u64 = 1 << 20;
 
@@ -188,9 +185,7 @@ impl Space {
     /// What `ulimit -d` leaves for the segment; none without it. It does not count shared memory.
     fn openable_bytes(&self, left: Left) -> Option<u64> {
         let free = left.data_bytes.filter(|_| !self.segment.is_shared())?;
-        // A series of deletes fills the history, for which the spare memory alone is too small.
-        let history = (left.limit_bytes / 12).min(HISTORY_BYTES_MAX);
-        Some(free.saturating_sub(spare_beside(bytes_in(self.slab.opened_units())) + history))
+        Some(free.saturating_sub(spare_beside(bytes_in(self.slab.opened_units()))))
     }
 
     fn room_within(&mut self, left: Left, margin: u64) -> Option<u64> {

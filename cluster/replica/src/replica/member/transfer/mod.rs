@@ -278,7 +278,7 @@ impl Member {
         let keep_bytes = node.log_keep_bytes();
         let mut hold = None;
         // A receiver can begin again, but a leader whose allocation fails would abort.
-        let tails = self.transfers.tails.iter().filter(|_| !MemoryBudget::is_nearly_spent());
+        let tails = self.transfers.tails.iter().filter(|_| !MemoryBudget::is_nearly_spent(0));
         for (peer, tail) in tails {
             let matched = self.core.progress(*peer).map_or(EntryIndex(0), |p| p.matched);
             hold = Some(tail.hold(matched, keep_bytes).and(hold));
