@@ -4,7 +4,7 @@ import pytest
 from memory_runs import run_seed
 
 #: At least one seed of each kind, with small limits. Together they have most of the steps.
-SEEDS = [216, 25, 2, 99, 4, 65, 299, 3029]
+SEEDS = [216, 25, 2, 99, 4, 65, 299, 4109]
 
 
 @pytest.mark.parametrize("seed", SEEDS)

@@ -441,6 +441,19 @@ impl Slab {
         has_room
     }
 
+    /// While memory is short, makes the longest free range the fresh memory, unless that is ample.
+    pub(crate) fn gather_fresh(&mut self) {
+        if !self.is_short || u64::from(self.fresh_units()) >= MIB_UNITS {
+            return;
+        }
+        self.drain(usize::MAX);
+        if self.pool.add(self.next..self.end) {
+            self.end = self.next;
+            let longest = u64::from(self.pool.longest());
+            self.make_room(longest.clamp(1, MIB_UNITS));
+        }
+    }
+
     /// Exchanges the fresh memory for a range of the pool that has `units`, if there is one.
     #[cold]
     fn make_room(&mut self, units: u64) -> bool {

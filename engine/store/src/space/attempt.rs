@@ -42,6 +42,8 @@ impl Attempt {
 impl Space {
     /// No object may have been born in the version that is being made.
     pub(crate) fn begin_attempt(&mut self) {
+        // An abandoned attempt has turned a part of the headroom into free places.
+        self.slab.gather_fresh();
         self.attempt = Some(Box::new(Attempt {
             taken: HashMap::new(),
             sorted: Vec::new(),
@@ -93,5 +95,37 @@ impl Space {
         taken.extend(attempt.taken);
         taken.sort_unstable();
         taken.into_iter().rev().for_each(|(at, units)| self.free(Address(at), units));
+    }
+}
+
+#[cfg(all(test, not(miri)))]
+mod tests {
+    use super::*;
+
+    const HEADROOM_BYTES: u64 = 512 << 10;
+
+    /// Makes objects of 16 KiB together as one attempt, which must leave the headroom.
+    fn insert(space: &mut Space) -> bool {
+        space.begin_attempt();
+        let mut step = || space.ensure(1024).then(|| space.create_bytes(64)).is_some();
+        let fits = (0..16).all(|_| step()) && space.ensure_headroom(HEADROOM_BYTES);
+        if fits {
+            space.keep_attempt()
+        } else {
+            space.abandon_attempt()
+        }
+        fits
+    }
+
+    #[test]
+    fn inserts_that_are_tried_again_leave_the_headroom() {
+        let mut space = Space::new(8 << 20, false).unwrap();
+        // These gaps add up to more than the headroom, but no insert fits into one.
+        assert!(space.ensure(2 << 20));
+        let small: Vec<_> = (0..1 << 16).map(|_| space.create_bytes(2)).collect();
+        small.iter().step_by(2).for_each(|at| space.retire(*at, 2));
+        while insert(&mut space) || insert(&mut space) {}
+        assert!(space.memory().used_bytes > 6 << 20);
+        assert!(u64::from(space.slab.fresh_units()) * UNIT_BYTES as u64 >= HEADROOM_BYTES);
     }
 }
