@@ -176,7 +176,7 @@ pub enum CommitError {
     /// change.
     #[error(
         "not committed: {}. Retry. If this recurs without schema changes, shorten the transaction \
-         or reopen with a greater history_bytes",
+         or reopen with a greater history_bytes (near a ulimit, raise that instead)",
         self.cause()
     )]
     SnapshotTooOld {
@@ -574,7 +574,8 @@ impl Worded for Error {
 fn advice_after_attempts(last: &CommitError) -> &'static str {
     match last {
         CommitError::SnapshotTooOld { .. } => {
-            "Shorten the transaction, or reopen with a greater history_bytes"
+            "Shorten the transaction, or reopen with a greater history_bytes (near a ulimit, \
+             raise that instead)"
         }
         _ => "Reduce contention between transactions, or increase transact_attempts",
     }

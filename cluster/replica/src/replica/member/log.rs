@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use quorate_consensus::{
     Body, Entry, EntryIndex, Input as CoreInput, Output as CoreOutput, Payload, Role,
 };
-use quorate_engine::{Certified, Index, TransactionId, WriteSet};
+use quorate_engine::{Certified, Index, MemoryBudget, TransactionId, WriteSet};
 use quorate_planted::plant;
 use quorate_schema::bytes::Malformed;
 
@@ -28,7 +28,20 @@ use crate::event::ClusterEvent;
 pub(super) struct Kept {
     entries: VecDeque<(EntryIndex, usize)>,
     bytes: usize,
+    /// The bytes that were applied since the last look at the free memory.
+    unseen_bytes: usize,
+    /// That look found the process near a `ulimit`.
+    is_tight: bool,
 }
+
+/// The free memory is looked at whenever this much was applied.
+const LOOK_BYTES: usize = 256 << 10;
+
+/// The log that is kept near a `ulimit`, where a failed allocation would end the process.
+const TIGHT_KEEP_BYTES: usize = 1 << 20;
+
+/// A commit exists in about this many copies on its way to the peers and the disk.
+const COPIES: u64 = 4;
 
 /// A pass has room for the answers to this many requests from the start.
 const DONE_MAX: usize = 64;
@@ -401,7 +414,8 @@ impl Member {
 
     fn compact(&mut self, node: &mut Node) {
         let hold = self.log_hold(node);
-        let upto = self.kept.beyond(node.log_keep_bytes(), hold);
+        let keep_bytes = self.kept.limit(node.log_keep_bytes(), MemoryBudget::is_nearly_spent);
+        let upto = self.kept.beyond(keep_bytes, hold);
         if let Some(upto) = upto {
             debug_assert!(upto <= self.applied_entry, "{upto:?} is compacted before it is applied");
             self.drive(node, CoreInput::Compact { upto });
@@ -420,6 +434,15 @@ impl Kept {
         debug_assert!(self.entries.back().is_none_or(follows), "a gap before {:?}", entry.index);
         self.entries.push_back((entry.index, bytes_of(entry)));
         self.bytes += bytes_of(entry);
+        self.unseen_bytes += bytes_of(entry);
+    }
+
+    /// `keep_bytes`, or less if the process may lack the memory for more commits like the last.
+    fn limit(&mut self, keep_bytes: usize, is_nearly_spent: impl Fn(u64) -> bool) -> usize {
+        if self.unseen_bytes >= LOOK_BYTES {
+            self.is_tight = is_nearly_spent(COPIES * std::mem::take(&mut self.unseen_bytes) as u64);
+        }
+        if self.is_tight { keep_bytes.min(TIGHT_KEEP_BYTES) } else { keep_bytes }
     }
 
     /// Drops the oldest entries until the rest fits the limit, and returns the newest one dropped.
@@ -470,6 +493,16 @@ fn remember_fence(node: &Node, index: Index, fenced: TransactionId) {
 mod tests {
     use super::*;
     use quorate_consensus::Term;
+
+    #[test]
+    fn the_kept_log_is_short_while_the_process_is_near_a_ulimit() {
+        const KEEP_BYTES: usize = 8 << 20;
+        let mut kept = Kept { unseen_bytes: LOOK_BYTES, ..Kept::default() };
+        assert_eq!(kept.limit(KEEP_BYTES, |_| true), TIGHT_KEEP_BYTES);
+        assert_eq!(kept.limit(KEEP_BYTES, |_| panic!("nothing was applied")), TIGHT_KEEP_BYTES);
+        kept.unseen_bytes = LOOK_BYTES;
+        assert_eq!(kept.limit(KEEP_BYTES, |_| false), KEEP_BYTES);
+    }
 
     #[test]
     fn the_kept_log_stays_within_its_limit_and_holds_an_images_tail() {
