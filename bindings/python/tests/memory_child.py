@@ -14,10 +14,14 @@ import sys
 from collections.abc import Iterator
 from concurrent.futures import Future
 from typing import Any
+from xml.etree import ElementTree
 
 import quorate
 from kit import started
 from memory_model import SCHEMA, Batch, Digest, body_of
+
+LIBC = ctypes.CDLL(None)
+LIBC.open_memstream.restype = ctypes.c_void_p
 
 
 class Program:
@@ -51,8 +55,16 @@ class Program:
         """Any method of the database whose result is JSON."""
         return getattr(self.db, method)(*arguments)
 
-    def trim_heap(self) -> None:
-        ctypes.CDLL(None).malloc_trim(0)
+    def trim_heap(self) -> int:
+        """Gives the free bytes at the ends of the other threads' heaps, which glibc never trims."""
+        LIBC.malloc_trim(0)
+        text, length = ctypes.c_char_p(), ctypes.c_size_t()
+        stream = ctypes.c_void_p(LIBC.open_memstream(ctypes.byref(text), ctypes.byref(length)))
+        LIBC.malloc_info(0, stream)
+        LIBC.fclose(stream)
+        heaps = ElementTree.fromstring(text.value or b"").findall("heap")
+        LIBC.free(text)
+        return sum(map(_end_bytes, heaps[1:]))
 
     def sql(self, statement: str) -> None:
         self.db.sql(statement)
@@ -95,6 +107,12 @@ class Program:
             return _digest(self.readers[reader], name)
         with self.db.transaction(write=False, freshness="linearizable") as tx:
             return _digest(tx, name)
+
+
+def _end_bytes(heap: ElementTree.Element) -> int:
+    """A heap's totals include its free end, and its lists of free chunks do not."""
+    free = sum(int(total.attrib["size"]) for total in heap.findall("total"))
+    return free - sum(int(chunks.attrib["total"]) for chunks in heap.findall("sizes/*"))
 
 
 def _rows(keys: list[int], *shape: int) -> Iterator[tuple[int, int, bytes]]:

@@ -59,8 +59,8 @@ class Process(Child):
     def trimmed_bytes(self) -> int:
         """Without what the allocator keeps of past transactions and buffers. That is not the
         database's to count or to give back."""
-        self.do("trim_heap")
-        return self.resident_bytes()
+        kept_bytes: int = self.do("trim_heap")
+        return self.resident_bytes() - kept_bytes
 
     def peak_bytes(self) -> int:
         """The most since ``forget_peak``. The kernel's figure includes the program's code."""

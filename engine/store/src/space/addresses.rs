@@ -262,6 +262,7 @@ fn reserve(
 }
 
 #[cfg(all(test, not(miri)))]
+#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
 
