@@ -99,6 +99,18 @@ impl MemoryBudget {
             .unwrap_or(false)
     }
 
+    /// True if a `ulimit` makes the allocator refuse `bytes` now.
+    pub(crate) fn is_denied(bytes: u64) -> bool {
+        // Without `black_box` the compiler would remove the allocation.
+        let is_refused = || {
+            let mut probe = Vec::<u8>::new();
+            let is_refused = probe.try_reserve_exact(bytes as usize).is_err();
+            std::hint::black_box(probe);
+            is_refused
+        };
+        MemoryBudget::is_nearly_spent(bytes) && is_refused()
+    }
+
     /// The most that records and their old versions should take together.
     pub(crate) fn versions_bytes(self) -> u64 {
         self.memory_bytes / 3 * 2

@@ -25,9 +25,9 @@
 //!
 //! The open generation cannot close between two boundaries, and 64 very large write sets could fill
 //! the machine. So before it takes another one it forgets its oldest writes, and with them all
-//! closed generations, if it exceeds its part of the memory budget. Near a `ulimit` the history
-//! keeps only its newest part, since a failed allocation would end the process. Only these two
-//! rules depend on the node.
+//! closed generations, if it exceeds its part of the memory budget. If a `ulimit` denies the memory
+//! for its next step, the history forgets everything, since a failed allocation would end the
+//! process. Only these two rules depend on the node.
 //!
 //! Invariants:
 //! * each generation starts where the previous one ends, and the open one ends at `last`;
@@ -69,8 +69,8 @@ pub(crate) struct Base {
     limit_bytes: u64,
     /// The limit of the open generation, beside its newest write set.
     burst_bytes: u64,
-    /// See [`MemoryBudget::is_nearly_spent`].
-    is_nearly_spent: fn(u64) -> bool,
+    /// See [`MemoryBudget::is_denied`].
+    is_denied: fn(u64) -> bool,
     /// The size of the open generation beyond which the free memory is looked at again.
     next_look_bytes: u64,
     last: Index,
@@ -103,7 +103,7 @@ impl Base {
         Base {
             limit_bytes,
             burst_bytes: u64::MAX,
-            is_nearly_spent: |_| false,
+            is_denied: |_| false,
             next_look_bytes: STEP_BYTES,
             last: Index(0),
             closed: VecDeque::new(),
@@ -118,13 +118,13 @@ impl Base {
     /// The same base, which keeps to `budget` even during a burst of very large write sets.
     pub(crate) fn within(self, budget: MemoryBudget) -> Base {
         let burst_bytes = budget.history_burst_bytes().max(self.limit_bytes);
-        Base { burst_bytes, is_nearly_spent: MemoryBudget::is_nearly_spent, ..self }
+        Base { burst_bytes, is_denied: MemoryBudget::is_denied, ..self }
     }
 
     /// An empty base with the limits of this base.
     fn emptied(&self) -> Base {
-        let Base { limit_bytes, burst_bytes, is_nearly_spent, .. } = *self;
-        Base { burst_bytes, is_nearly_spent, ..Base::new(limit_bytes) }
+        let Base { limit_bytes, burst_bytes, is_denied, .. } = *self;
+        Base { burst_bytes, is_denied, ..Base::new(limit_bytes) }
     }
 
     /// A base that continues `history`, with the limits of this base.
@@ -196,8 +196,11 @@ impl Base {
 
     /// Adds the footprint of the transaction at `index`, the one after [`Base::last`].
     pub(crate) fn observe(&mut self, index: Index, footprint: &Footprint) {
+        if self.open.bytes() > self.next_look_bytes {
+            self.look_at_memory();
+        }
         self.advance(index);
-        if self.open.bytes() > self.next_look_bytes.min(self.burst_bytes) {
+        if self.open.bytes() > self.burst_bytes {
             self.make_room_for(footprint);
         }
         if !footprint.adders.is_empty() {
@@ -214,35 +217,31 @@ impl Base {
         self.open.ordered.extend(&footprint.ordered, index);
     }
 
-    /// Forgets old writes if the process or the memory budget has no room for more.
+    /// Forgets everything if the memory is denied that the next step may need. Forgetting refuses
+    /// open transactions, so it waits until the process would otherwise end.
     #[cold]
-    fn make_room_for(&mut self, footprint: &Footprint) {
-        let new_bytes =
-            history::bytes(footprint.written().count() as u64, footprint.ordered.len() as u64);
-        // All small write sets up to the next boundary add half of the burst's limit at most.
-        let is_large = new_bytes > self.burst_bytes / (2 * BOUNDARY);
-        let open_bytes = self.open.bytes();
-        // A hash table that grows takes up to three times its contents, beside its old memory.
-        if (self.is_nearly_spent)(3 * open_bytes) {
-            while self.closed_bytes > 2 * STEP_BYTES {
-                self.drop_oldest();
-            }
-            if open_bytes > STEP_BYTES {
-                self.keep_newest(STEP_BYTES / 2);
-            }
-        } else if is_large && open_bytes > self.burst_bytes {
-            self.keep_newest(self.burst_bytes / 2);
+    fn look_at_memory(&mut self) {
+        /// A hash table that doubles takes this much for each entry that it had room for.
+        const DOUBLED_BYTES_PER_POINT: u64 = 39;
+        let (count, capacity) = (self.open.points.len(), self.open.points.capacity());
+        let may_double = history::bytes((capacity - count) as u64, 0) < STEP_BYTES;
+        let table_bytes = if may_double { capacity as u64 * DOUBLED_BYTES_PER_POINT } else { 0 };
+        // Closing makes a copy of the generation.
+        if (self.is_denied)(table_bytes.max(self.open.bytes()) + 2 * STEP_BYTES) {
+            self.restart(self.last);
         }
         self.next_look_bytes = self.open.bytes() + STEP_BYTES;
     }
 
-    fn drop_oldest(&mut self) {
-        let dropped = self.closed.pop_front().expect("the caller has seen a closed generation");
-        self.closed_bytes -= dropped.bytes();
-    }
-
-    /// Shrinks the open generation to `most_bytes`. The closed ones go if it forgets a write.
-    fn keep_newest(&mut self, most_bytes: u64) {
+    /// Shrinks the open generation to half of its limit, unless the write set is small: all small
+    /// ones up to the next boundary add another half at most.
+    #[cold]
+    fn make_room_for(&mut self, footprint: &Footprint) {
+        let bytes =
+            history::bytes(footprint.written().count() as u64, footprint.ordered.len() as u64);
+        if bytes <= self.burst_bytes / (2 * BOUNDARY) {
+            return;
+        }
         let mut open = std::mem::take(&mut self.open).close(self.last);
         let mut written: BTreeMap<Index, (u64, u64)> = BTreeMap::new();
         open.points.iter().for_each(|(_, index)| written.entry(*index).or_default().0 += 1);
@@ -250,7 +249,7 @@ impl Base {
         let (mut points, mut keys) = (0, 0);
         let too_many = written.into_iter().rev().find(|(_, more)| {
             (points, keys) = (points + more.0, keys + more.1);
-            history::bytes(points, keys) > most_bytes
+            history::bytes(points, keys) > self.burst_bytes / 2
         });
         if let Some((floor, _)) = too_many {
             open.points.retain(|(_, index)| *index > floor);
@@ -287,7 +286,8 @@ impl Base {
         self.closed.push_back(Arc::new(full));
         debug_assert!(start.0.is_multiple_of(BOUNDARY), "a history generation ends at {start}");
         while self.closed_bytes > self.limit_bytes && self.closed.len() > 1 {
-            self.drop_oldest();
+            let dropped = self.closed.pop_front().expect("there is more than one");
+            self.closed_bytes -= dropped.bytes();
         }
         self.next_look_bytes = 0;
     }
@@ -324,8 +324,9 @@ impl Base {
     /// database: in a cluster the floor must depend on the log only.
     pub(crate) fn forget_before(&mut self, oldest: Index) {
         debug_assert!(oldest <= self.last, "a snapshot at {oldest}, after {}", self.last);
-        while self.closed.front().is_some_and(|generation| generation.end <= oldest) {
-            self.drop_oldest();
+        while let Some(over) = self.closed.front().filter(|generation| generation.end <= oldest) {
+            self.closed_bytes -= over.bytes();
+            self.closed.pop_front();
         }
     }
 
@@ -533,23 +534,21 @@ mod tests {
     }
 
     #[test]
-    fn near_a_ulimit_only_the_newest_writes_are_kept_and_no_conflict_is_hidden() {
-        for each in [20, 500] {
-            let mut base = Base::new(8 << 20);
-            for number in 1..=600_000 / (4 * each) {
-                if number * each == 50_000 {
-                    base.is_nearly_spent = |_| true;
-                }
-                let many: Vec<u64> = (number * each..(number + 1) * each).collect();
-                base.observe(Index(number), &footprint(&many));
-                base.assert_invariants();
-                assert!(base.floor().0 <= number.saturating_sub(3), "floor {}", base.floor());
-                let oldest = (base.floor().0 + 1) * each;
-                assert!(base.written_after(oldest, base.floor()));
-                assert!(base.range_written_after(&range(oldest, oldest), base.floor()));
-                let bytes = base.closed_bytes + base.open.bytes();
-                assert!(number * each < 60_000 || bytes <= 5 * STEP_BYTES, "{bytes} at {number}");
-            }
+    fn only_denied_memory_makes_it_forget_and_no_conflict_is_hidden() {
+        const EACH: u64 = 500;
+        let mut base = Base::new(64 << 20);
+        for number in 1..=4 * BOUNDARY {
+            let is_short = number > 2 * BOUNDARY;
+            base.is_denied = if is_short { |_| true } else { |_| false };
+            let many: Vec<u64> = (number * EACH..(number + 1) * EACH).collect();
+            base.observe(Index(number), &footprint(&many));
+            base.assert_invariants();
+            let oldest = (base.floor().0 + 1) * EACH;
+            assert!(base.written_after(oldest, base.floor()));
+            assert!(base.range_written_after(&range(oldest, oldest), base.floor()));
+            assert!(is_short || base.floor() == Index(0), "floor {}", base.floor());
+            let bytes = base.closed_bytes + base.open.bytes();
+            assert!(number < 3 * BOUNDARY || bytes <= 2 * STEP_BYTES, "{bytes} at {number}");
         }
     }
 
