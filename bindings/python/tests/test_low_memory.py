@@ -38,3 +38,26 @@ def test_a_memory_limit_beyond_the_ulimit_gets_a_warning(memory: str, warns: boo
     assert opened.returncode == 0, opened.stderr
     assert ("1024 MiB exceeds the 150 MiB" in opened.stderr) == warns
     assert bool(opened.stderr) == warns
+
+
+OPEN_BESIDE_DELETES = """
+import quorate, resource
+schema = "declare database d; class T { int8 id; unique tree<id> by_id; };"
+with quorate.open("d", schema) as db:
+    for first in range(0, 30_000, 500):
+        db.run(lambda tx: tx.T.insert_many(["id"], [(id,) for id in range(first, first + 500)]))
+    with db.transaction() as slow:
+        del slow.T[0]
+        status = dict(line.split(":") for line in open("/proc/self/status"))
+        taken_bytes = int(status["VmData"].split()[0]) << 10
+        resource.setrlimit(resource.RLIMIT_DATA, (taken_bytes + (4 << 20), -1))
+        for first in range(1, 15_000, 500):
+            with db.transaction() as tx:
+                for id in range(first, first + 500):
+                    del tx.T[id]
+"""
+
+
+def test_near_a_ulimit_the_history_is_kept_while_it_fits() -> None:
+    ran = run_python("-c", OPEN_BESIDE_DELETES)
+    assert ran.returncode == 0, ran.stderr
