@@ -46,10 +46,12 @@ impl Writer {
     /// The figures for the other nodes. Asks the system.
     pub(crate) fn report_memory(&mut self) -> MemoryReport {
         let usage = self.usage();
-        let region = self.store.region_mut(REPLICATED);
-        // A node frees its old versions before it gives up on a commit.
-        let freeable_bytes = region.memory().used_bytes - usage.live_bytes;
-        self.room.report(usage, region.room_bytes().map(|bytes| bytes + freeable_bytes))
+        let room_bytes = self.store.region_mut(REPLICATED).room_bytes().map(|bytes| {
+            // A node frees its old versions before it gives up on a commit, except those of images.
+            let old_bytes = self.store.region(REPLICATED).memory().used_bytes - usage.live_bytes;
+            bytes + old_bytes.saturating_sub(self.weigh_images(old_bytes).unwrap_or(0))
+        });
+        self.room.report(usage, room_bytes)
     }
 
     /// True if there is work that should not wait for commits.

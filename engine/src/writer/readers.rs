@@ -147,7 +147,7 @@ impl Writer {
     }
 
     /// About the bytes that images keep, and rather more; none without images.
-    fn weigh_images(&mut self, limit_bytes: u64) -> Option<u64> {
+    pub(super) fn weigh_images(&mut self, limit_bytes: u64) -> Option<u64> {
         let versions = Some(self.store.held_versions()).filter(|held| !held.is_empty())?;
         let last = &self.readers.images;
         // Weighing takes time linear in the old versions, so its result stands for a while.

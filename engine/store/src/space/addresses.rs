@@ -176,16 +176,8 @@ impl Space {
         self.slab.join_all();
         let room = self.room_within(left, margin);
         // Otherwise the heap could take it, and nothing would be left to try gaps with.
-        if self.openable_bytes(left).is_some_and(|bytes| bytes >= MARGIN_BYTES.0) {
-            self.grow(u64::from(units_in(MARGIN_BYTES.0)));
-        }
+        self.grow(u64::from(units_in(MARGIN_BYTES.0)));
         room
-    }
-
-    /// What `ulimit -d` leaves for the segment; none without it. It does not count shared memory.
-    fn openable_bytes(&self, left: Left) -> Option<u64> {
-        let free = left.data_bytes.filter(|_| !self.segment.is_shared())?;
-        Some(free.saturating_sub(spare_beside(bytes_in(self.slab.opened_units()))))
     }
 
     fn room_within(&mut self, left: Left, margin: u64) -> Option<u64> {
@@ -202,7 +194,9 @@ impl Space {
             let step = certain.saturating_sub(LAST_BYTES) / 2;
             certain.saturating_sub(kept).max(gaps.min(step))
         };
-        let of_data = self.openable_bytes(left).map(|openable| room(joined + openable, margin));
+        // `ulimit -d` does not count shared memory.
+        let data_bytes = left.data_bytes.filter(|_| !self.segment.is_shared());
+        let of_data = data_bytes.map(|free| room(joined + free.saturating_sub(spare), margin));
         let resident = joined.saturating_sub(opened.saturating_sub(self.resident_bytes()));
         // Here nothing keeps the objects out of the spare memory, so half of it covers gaps too.
         let of_group = left
