@@ -131,7 +131,8 @@ impl File for Watched<Box<dyn File>> {
     }
 
     fn read(&self, offset: u64, to: &mut [u8]) -> io::Result<()> {
-        self.watch.time(|| self.inner.read(offset, to))
+        // Another thread reads for followers, and must neither hide a hung write nor look like one.
+        self.inner.read(offset, to)
     }
 
     fn write(&mut self, offset: u64, bytes: &[u8]) -> io::Result<()> {

@@ -2,8 +2,8 @@
 
 use crate::quorum::ConfigError;
 use crate::types::{
-    Arbitration, Config, EntryIndex, HardState, Identity, LogEnd, Member, Message, Payload, Term,
-    Ticks,
+    Arbitration, Config, Entry, EntryIndex, HardState, Identity, LogEnd, Member, Message, Payload,
+    Term, Ticks,
 };
 
 /// A node's role in its term.
@@ -85,6 +85,13 @@ pub enum Input {
     Compact {
         /// The newest entry to forget.
         upto: EntryIndex,
+    },
+    /// The answer to [`Output::NeedEntries`].
+    OldEntries {
+        /// The follower.
+        to: Identity,
+        /// Forgotten entries without gaps, from the wanted one on; none if they cannot be had.
+        entries: Vec<Entry>,
     },
     /// A follower confirmed that it installed an image; its appends continue after the image.
     ImageSent {
@@ -207,6 +214,16 @@ pub enum Output {
         index: EntryIndex,
         /// The configuration.
         config: Config,
+    },
+    /// This follower needs entries that are forgotten here: read some of them again, and answer
+    /// with [`Input::OldEntries`]. Only after [`crate::Core::ask_for_old_entries`].
+    NeedEntries {
+        /// The follower.
+        to: Identity,
+        /// The first of them.
+        from: EntryIndex,
+        /// They do not continue the entries of the last answer.
+        is_first: bool,
     },
     /// This follower needs entries that are forgotten here: send it an image, then report
     /// [`Input::ImageSent`]. Repeated only after that, or when the peer went down or up.

@@ -47,6 +47,8 @@ pub enum Bug {
     OneReportIsEnough,
     /// Entries without an answer are sent again, although the follower has not asked for them.
     ResentOnTimer,
+    /// An entry that was read again is given the term of the newest forgotten one.
+    OldEntryHasNewestTerm,
     /// The arbiter is armed for a configuration that is not committed.
     ArmedBeforeCommit,
     /// A node claims a register that is armed for another generation than its own.

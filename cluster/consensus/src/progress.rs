@@ -3,7 +3,7 @@
 
 use std::collections::VecDeque;
 
-use crate::types::{EntryIndex, Identity, Ticks};
+use crate::types::{Entry, EntryIndex, Identity, Ticks};
 
 /// How a leader sends to a follower.
 ///
@@ -11,7 +11,7 @@ use crate::types::{EntryIndex, Identity, Ticks};
 ///            accepted                       rejected, connection broke
 ///   Probe ------------> Replicate ---------------------------------------> Probe
 ///     |                     |
-///     +---------------------+--- entries it needs are forgotten --> Image --- installed --> Probe
+///     +---------------------+--- entries it needs cannot be had --> Image --- installed --> Probe
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Pace {
@@ -49,6 +49,37 @@ pub(crate) struct Progress {
     /// The newest commit and durable index that were sent to it.
     pub(crate) commit_sent: EntryIndex,
     pub(crate) durable_sent: EntryIndex,
+    pub(crate) old: OldEntries,
+}
+
+/// Forgotten entries that were read again for one follower.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(crate) struct OldEntries {
+    /// Without gaps. The entry before the next one to send stays for its term.
+    pub(crate) entries: VecDeque<Entry>,
+    /// The driver owes an answer.
+    pub(crate) is_asked: bool,
+}
+
+impl OldEntries {
+    pub(crate) fn get(&self, index: EntryIndex) -> Option<&Entry> {
+        let place = index.0.checked_sub(self.entries.front()?.index.0)?;
+        self.entries.get(usize::try_from(place).ok()?)
+    }
+
+    /// Drops the entries before `index`, or all if that one is not here.
+    pub(crate) fn begin_at(&mut self, index: EntryIndex) {
+        let place = self.entries.iter().position(|entry| entry.index == index);
+        self.entries.drain(..place.unwrap_or(self.entries.len()));
+    }
+
+    pub(crate) fn add(&mut self, entries: Vec<Entry>) {
+        let next = self.entries.back().map(|entry| entry.index.next());
+        if next != entries.first().map(|entry| entry.index) {
+            self.entries.clear();
+        }
+        self.entries.extend(entries);
+    }
 }
 
 /// The progress of all followers, sorted by identity. They are few and each commit looks them up
@@ -102,6 +133,7 @@ impl Progress {
             round: 0,
             commit_sent: EntryIndex(0),
             durable_sent: EntryIndex(0),
+            old: OldEntries::default(),
         }
     }
 
@@ -117,6 +149,7 @@ impl Progress {
     pub(crate) fn await_image(&mut self) {
         self.next = self.newest_sent().next();
         self.pace = Pace::Image;
+        self.old = OldEntries::default();
         self.in_flight.clear();
     }
 

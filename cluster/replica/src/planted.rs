@@ -111,6 +111,8 @@ pub enum ReplicaBug {
     SuffixBesideOlderNode,
     /// A claim is tentative although the peer's release cannot read that.
     TentativeClaimBesideOlderNode,
+    /// A follower gets no image although the leader cannot read the entries that it needs.
+    UnreadableLogIsAwaited,
 }
 
 /// Faults that a test can plant in a node's storage.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use quorate_consensus::NodeId;
+use quorate_consensus::{Entry, NodeId};
 use quorate_engine::{CommitOptions, Index, TransactionId};
 
 use super::admin::AdminReply;
@@ -74,6 +74,8 @@ pub(super) enum Command {
     Persisted { sequence: u64 },
     /// The newest memory of the replica is on disk, and does not make the node suspect.
     EndOfDoubt,
+    /// The entries for the read of the log with this token; none if they cannot be had.
+    LogRead(u64, Vec<Entry>),
     /// It is time for a checkpoint.
     CheckpointDue,
     /// The disk accepts no writes for now, and why; `None` once it does again.

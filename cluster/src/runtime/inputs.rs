@@ -161,6 +161,7 @@ impl Runtime {
             Command::Persisted { sequence } => Input::Persisted { sequence },
             Command::EndOfDoubt => return self.replica.end_of_doubt_is_stored(),
             Command::AskClocks => return self.replica.want_clocks(),
+            Command::LogRead(token, entries) => Input::LogRead { token, entries },
             Command::CheckpointDue => Input::Checkpoint,
             Command::DiskTrouble(trouble) => {
                 self.checkups.note_disk(trouble.as_deref());

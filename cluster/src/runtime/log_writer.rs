@@ -26,7 +26,7 @@ use super::shared::Shared;
 use crate::disk;
 use crate::disk_watch::DiskWatch;
 use crate::inspector::Inspector;
-use crate::replica::{Checkpoint, Memory, Persist, reserve};
+use crate::replica::{Checkpoint, LogRead, Memory, Persist, reserve};
 use crate::storage::{CheckpointWriter, Ending, Storage};
 
 /// How often the committed and synced positions are recorded.
@@ -54,6 +54,7 @@ enum Job {
     Persist(Persist),
     Checkpoint(Checkpoint),
     Remember(Memory),
+    Read(LogRead),
     /// Keep a copy of the stored state, which that of this epoch is going to replace.
     SetAside(u64),
     /// The sender is dropped when all earlier jobs are stored.
@@ -113,6 +114,10 @@ impl LogWriter {
 
     pub(super) fn write_checkpoint(&self, checkpoint: Checkpoint) {
         self.give(Job::Checkpoint(checkpoint));
+    }
+
+    pub(super) fn read(&self, read: LogRead) {
+        self.give(Job::Read(read));
     }
 
     pub(super) fn remember(&self, memory: Memory) {
@@ -352,6 +357,7 @@ impl Keeping {
             Job::Hold(held) => self.waiting.push(held),
             Job::Checkpoint(checkpoint) => self.checkpoint = Some(checkpoint),
             Job::Remember(memory) => self.storage.remember(memory),
+            Job::Read(read) => super::log_reader::start(&self.storage, read, &self.shared),
             Job::SetAside(epoch) => self.set_aside_for = self.storage.has_state().then_some(epoch),
             Job::End(ending) => *next = Next::End(ending),
         }

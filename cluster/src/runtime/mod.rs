@@ -35,6 +35,7 @@ mod inputs;
 mod job_thread;
 mod leader_locks;
 mod leases;
+mod log_reader;
 mod log_writer;
 mod memory;
 mod outputs;

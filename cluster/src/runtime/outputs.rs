@@ -29,6 +29,11 @@ impl Runtime {
                     self.transport().send(to, &message);
                 }
                 Output::Persist(persist) => self.persist(persist),
+                Output::ReadLog(read) => {
+                    if let Some(log_writer) = &self.log_writer {
+                        log_writer.read(read);
+                    }
+                }
                 Output::Remember(memory) => {
                     if let Some(log_writer) = &self.log_writer {
                         log_writer.remember(memory);

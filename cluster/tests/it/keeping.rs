@@ -6,6 +6,7 @@ mod forming;
 mod full_disks;
 mod hung_disks;
 mod long_logs;
+mod old_log;
 mod pairs;
 mod reopening;
 mod seeded;

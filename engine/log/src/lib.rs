@@ -36,6 +36,7 @@ mod batch;
 mod disk;
 mod end;
 mod error;
+mod excerpt;
 mod folder;
 mod handle;
 mod home;
@@ -57,6 +58,7 @@ mod unsynced;
 
 pub use disk::{Disk, File};
 pub use error::LogError;
+pub use excerpt::Excerpt;
 pub use folder::Folder;
 pub use home::Home;
 pub use key::{Key, KeyError};

@@ -17,8 +17,9 @@ mod reserve;
 mod rewrite;
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, VecDeque, btree_map};
 use std::io;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use quorate_planted::plant;
@@ -32,7 +33,7 @@ use crate::error::is_stale;
 use crate::recovery::{Chain, Entries, Recovered, Span, add, recover, skim};
 use crate::state::{self, Marks, StateFile};
 use crate::unsynced::{Unsynced, Unwritten, Written, put};
-use crate::{LogError, Seal, Sealer};
+use crate::{DataKey, Excerpt, LogError, Seal, Sealer};
 use reserve::Reserve;
 
 pub use reserve::Shortage;
@@ -272,10 +273,7 @@ impl Log {
     }
 
     fn read_at(&self, place: Place, length: usize) -> Result<Vec<u8>, LogError> {
-        let mut bytes = Vec::new();
-        crate::scan::resize(&mut bytes, length)?;
-        let read = self.files[&place.file].file.read(place.offset, &mut bytes);
-        read.map(|()| bytes).map_err(LogError::disk("reading a batch"))
+        read_at(&*self.files[&place.file].file, place.offset, length)
     }
 
     /// Like [`Log::open`], but replaces a damaged log with an empty one. For data that is about to
@@ -782,6 +780,31 @@ impl Log {
         Entries { log: self, from, body: Vec::new(), at: 0, index: 0, end: 0 }
     }
 
+    /// The first batches with entries of this range, until they take `bytes` on disk. They can be
+    /// read in another thread, while this log goes on.
+    ///
+    /// # Errors
+    ///
+    /// A file cannot be opened. The log stays usable.
+    pub fn excerpt(&self, indexes: RangeInclusive<u64>, bytes: u64) -> Result<Excerpt, LogError> {
+        let first = self.spans.partition_point(|span| span.end() <= *indexes.start());
+        let (mut spans, mut files, mut taken_bytes) = (Vec::new(), BTreeMap::new(), 0);
+        for span in self.spans.range(first..).take_while(|span| span.first <= *indexes.end()) {
+            // Opened here, since the disk would report a file that is removed meanwhile as lost.
+            if let btree_map::Entry::Vacant(place) = files.entry(span.place.file) {
+                let file = self.disk.open(&name_of(span.place.file));
+                place.insert(file.map_err(LogError::disk("opening a file of the log"))?);
+            }
+            spans.push(*span);
+            taken_bytes += span.bytes;
+            if taken_bytes >= bytes {
+                break;
+            }
+        }
+        let sealer = self.disk.seal().key().map(DataKey::sealer);
+        Ok(Excerpt { key: self.state.key, sealer, files, spans })
+    }
+
     /// The error for damage to the batch that holds this entry.
     pub(crate) fn damaged_at(&self, index: u64) -> LogError {
         let span = self.spans.iter().find(|span| span.end() > index);
@@ -791,20 +814,13 @@ impl Log {
 
     /// Reads the batch of a span.
     pub(crate) fn read_body(&self, span: &Span) -> Result<Vec<u8>, LogError> {
-        let Span { place, first, .. } = *span;
+        let place = span.place;
         if let Some(batch) = self.unsynced.torn_batch(place) {
             let header = Header::decode(self.state.key, place, batch).expect("written by this log");
             let body = batch[HEADER_BYTES..][..header.body_bytes as usize].to_vec();
             return self.open_body(&header, span, body);
         }
-        let damaged = || self.damaged_at(first);
-        let header = self.read_at(place, HEADER_BYTES)?;
-        let header = Header::decode(self.state.key, place, &header).ok_or_else(damaged)?;
-        let behind = Place { offset: place.offset + HEADER_BYTES as u64, ..place };
-        let body = self.read_at(behind, header.body_bytes as usize)?;
-        if header.sequence != span.sequence || !header.fits(self.state.key, place, &body) {
-            return Err(damaged());
-        }
+        let (header, body) = read_batch(&*self.files[&place.file].file, self.state.key, span)?;
         self.open_body(&header, span, body)
     }
 
@@ -815,12 +831,42 @@ impl Log {
         mut body: Vec<u8>,
     ) -> Result<Vec<u8>, LogError> {
         if let Some(sealer) = &self.sealer {
-            let context = header.context(self.state.key, span.place);
-            let opened = sealer.borrow_mut().open(context.as_flattened(), &mut body);
-            opened.ok_or_else(|| self.damaged_at(span.first))?;
+            unseal(&mut sealer.borrow_mut(), self.state.key, (header, span), &mut body)?;
         } else if header.is_sealed && matches!(self.disk.seal(), Seal::Blind) {
             return Err(LogError::KeyNeeded);
         }
         Ok(body)
     }
+}
+
+fn read_at(file: &dyn File, offset: u64, length: usize) -> Result<Vec<u8>, LogError> {
+    let mut bytes = Vec::new();
+    crate::scan::resize(&mut bytes, length)?;
+    file.read(offset, &mut bytes).map(|()| bytes).map_err(LogError::disk("reading a batch"))
+}
+
+/// Reads and checks the batch of a span. Its body may be sealed.
+pub(crate) fn read_batch(
+    file: &dyn File,
+    key: u64,
+    span: &Span,
+) -> Result<(Header, Vec<u8>), LogError> {
+    let place = span.place;
+    let header = read_at(file, place.offset, HEADER_BYTES)?;
+    let header = Header::decode(key, place, &header).ok_or_else(|| span.damaged())?;
+    let body = read_at(file, place.offset + HEADER_BYTES as u64, header.body_bytes as usize)?;
+    if header.sequence != span.sequence || !header.fits(key, place, &body) {
+        return Err(span.damaged());
+    }
+    Ok((header, body))
+}
+
+pub(crate) fn unseal(
+    sealer: &mut Sealer,
+    key: u64,
+    (header, span): (&Header, &Span),
+    body: &mut Vec<u8>,
+) -> Result<(), LogError> {
+    let context = header.context(key, span.place);
+    sealer.open(context.as_flattened(), body).ok_or_else(|| span.damaged())
 }

@@ -72,6 +72,12 @@ impl Span {
     pub(crate) fn end(&self) -> u64 {
         self.first + self.entries
     }
+
+    /// The error for damage to its batch.
+    pub(crate) fn damaged(&self) -> LogError {
+        let Place { file, offset } = self.place;
+        LogError::Damaged { file: crate::log::name_of(file), offset, last_good: self.first - 1 }
+    }
 }
 
 /// A batch somewhere on disk.

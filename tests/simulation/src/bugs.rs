@@ -146,11 +146,15 @@ pub enum Planted {
     SuffixBesideOlderNode,
     /// A claim is tentative although the peer's release cannot read that.
     TentativeClaimBesideOlderNode,
+    /// An entry that was read again is given the term of the newest forgotten one.
+    OldEntryHasNewestTerm,
+    /// A follower gets no image although the leader cannot read the entries that it needs.
+    UnreadableLogIsAwaited,
 }
 
 impl Planted {
     /// All of them, each with the number of seeds within which it must be found.
-    pub const ALL: [(Planted, u64); 71] = [
+    pub const ALL: [(Planted, u64); 73] = [
         (Planted::EarlyCommitWithoutTerm, 2_000),
         (Planted::EarlyCommitWithoutQuorum, 500),
         (Planted::StaleIncarnation, 500),
@@ -222,6 +226,8 @@ impl Planted {
         (Planted::LeaseBesideOlderNode, 100),
         (Planted::SuffixBesideOlderNode, 100),
         (Planted::TentativeClaimBesideOlderNode, 100),
+        (Planted::OldEntryHasNewestTerm, 500),
+        (Planted::UnreadableLogIsAwaited, 500),
     ];
 
     /// Whether it shows only where nodes have disks.
@@ -229,6 +235,8 @@ impl Planted {
         matches!(
             self,
             Planted::SpeaksBeforeStored
+                | Planted::OldEntryHasNewestTerm
+                | Planted::UnreadableLogIsAwaited
                 | Planted::SyncForgotten
                 | Planted::PowerCutIgnored
                 | Planted::ReadyTooEarly

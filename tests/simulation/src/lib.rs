@@ -29,6 +29,7 @@ mod lists;
 mod losers;
 mod network;
 mod node;
+mod old_log;
 mod operators;
 pub mod options;
 mod outputs;

@@ -17,6 +17,7 @@ impl World {
                 self.send(slot, to, &message)
             }
             Output::Persist(persist) => self.persist(slot, persist),
+            Output::ReadLog(read) => self.read_log(slot, read),
             Output::Checkpoint(checkpoint) => self.write_checkpoint(slot, checkpoint),
             Output::Remember(_) | Output::Provenance(_) => self.note_disk(slot, output),
             Output::Relink => self.close_all(slot),

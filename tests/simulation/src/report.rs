@@ -15,6 +15,10 @@ pub struct Disks {
     pub stored: u64,
     /// Checkpoints written beside the first.
     pub checkpoints: u64,
+    /// Entries that leaders read again for a follower.
+    pub entries_read: u64,
+    /// Reads of the log that gave no entry.
+    pub reads_in_vain: u64,
     /// Machines that lost their power, each by itself.
     pub power_cuts: u64,
     /// Power cuts that struck every node.
@@ -401,7 +405,8 @@ impl Report {
             "stored" if has_disks => 10_000,
             "checkpoints" | "power_cuts" | "blackouts" | "came_back_same" if has_disks => 50,
             "damaged" | "came_back_new" | "failed_disks" | "full" if has_disks => 5,
-            "slow_syncs" | "hangs" if has_disks => 20,
+            "entries_read" if has_disks => 1_000,
+            "slow_syncs" | "hangs" | "reads_in_vain" if has_disks => 20,
             "came_back_bare" if has_disks => 1,
             "roll_back" | "damaged_ends" | "suspect" if has_disks => 20,
             "roll_back_unseen" | "came_back_at_once" if has_disks => 2,
@@ -585,6 +590,8 @@ impl Disks {
             ("with_disks", &mut self.with_disks),
             ("stored", &mut self.stored),
             ("checkpoints", &mut self.checkpoints),
+            ("entries_read", &mut self.entries_read),
+            ("reads_in_vain", &mut self.reads_in_vain),
             ("power_cuts", &mut self.power_cuts),
             ("blackouts", &mut self.blackouts),
             ("failed_disks", &mut self.failed_disks),

@@ -29,6 +29,7 @@ use crate::health::Acknowledgements;
 use crate::leases::Leases;
 use crate::network::{LinkId, Network, Path};
 use crate::node::Process;
+use crate::old_log::Reading;
 use crate::operators::{ADDED_MAX, Operators};
 use crate::options::{Mix, Options};
 use crate::pair::{Pair, PairEvent};
@@ -57,6 +58,7 @@ pub(crate) enum Event {
     Claim { slot: usize, life: u64 },
     Store { slot: usize, life: u64 },
     EndDoubt { slot: usize, life: u64 },
+    LogRead { slot: usize, life: u64, reading: Reading },
     Ran { slot: usize, life: u64, ran: Box<RanBatch> },
     Worked { slot: usize, life: u64, working: Working },
     Prepared { slot: usize, life: u64, prepared: Box<Prepared> },
@@ -268,6 +270,7 @@ impl World {
             Event::Expire { slot, life } => self.expire(slot, life)?,
             Event::Claim { slot, life } => self.claim(slot, life)?,
             Event::Store { slot, life } => self.store(slot, life)?,
+            Event::LogRead { slot, life, reading } => self.end_log_read(slot, life, &reading)?,
             Event::EndDoubt { slot, life } => self.end_doubt(slot, life),
             Event::Ran { slot, life, ran } => self.ran(slot, life, ran)?,
             Event::Worked { slot, life, working } => self.end_job(slot, life, working)?,

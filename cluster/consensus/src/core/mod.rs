@@ -13,6 +13,7 @@ mod election;
 mod following;
 mod loss;
 mod membership;
+mod old_entries;
 mod patience;
 mod replication;
 mod settings;
@@ -81,6 +82,8 @@ pub struct Core {
     /// See [`Core::excuse_voters`].
     excused: BTreeSet<Identity>,
     vetoed: bool,
+    /// See [`Core::ask_for_old_entries`].
+    has_old_entries: bool,
     /// See [`Core::set_reserves`].
     reserves: BTreeSet<Identity>,
     /// When a follower starts a pre-vote, or a candidate gives up.
@@ -212,6 +215,7 @@ impl Core {
             has_connected_quorum: false,
             excused: BTreeSet::new(),
             vetoed: false,
+            has_old_entries: false,
             reserves: BTreeSet::new(),
             election_at: now,
         };
@@ -243,6 +247,7 @@ impl Core {
             Input::PeerDown { peer } => self.peer_down(peer, out),
             Input::Compact { upto } => self.compact(upto),
             Input::ImageSent { to, last } => self.image_sent(to, last, out),
+            Input::OldEntries { to, entries } => self.take_old_entries(to, entries, out),
             Input::InstallImage { last, last_term, config } => {
                 self.install_image(last, last_term, config, out);
             }

@@ -16,7 +16,7 @@ use quorate_planted::plant;
 
 use super::{Core, Leading, Read, State};
 use crate::output::{Output, Refusal, StepDown};
-use crate::progress::{Followers, Pace, Progress};
+use crate::progress::{Followers, OldEntries, Pace, Progress};
 use crate::types::{Body, Config, Entry, EntryIndex, Identity, MessageBody, Term};
 
 impl Core {
@@ -165,6 +165,7 @@ impl Core {
         let State::Leader(leading) = &mut self.state else { return };
         leading.transfer = leading.transfer.take().filter(|transfer| transfer.to != peer);
         if let Some(progress) = leading.progress.get_mut(&peer) {
+            progress.old = OldEntries::default();
             match progress.pace {
                 Pace::Replicate => progress.probe_from(progress.held().next()),
                 Pace::Probe { .. } | Pace::Image => progress.probe_from(progress.next),
@@ -174,7 +175,7 @@ impl Core {
 
     pub(super) fn image_sent(&mut self, to: Identity, last: EntryIndex, out: &mut Vec<Output>) {
         let last = last.min(self.log.last().0);
-        let log_goes_on = self.log.term_at(last).is_some();
+        let log_goes_on = self.has_old_entries || self.log.term_at(last).is_some();
         let State::Leader(leading) = &mut self.state else { return };
         let Some(progress) = leading.progress.get_mut(&to) else { return };
         let is_waited_for = match progress.pace {
@@ -302,10 +303,14 @@ impl Core {
             }
             progress.moved_at = core.now;
             let previous = EntryIndex(progress.next.0 - 1);
-            let previous_term = core.log.term_at(previous);
+            let old_term = progress.old.get(previous).map(|entry| entry.term);
+            let previous_term = core.log.term_at(previous).or(old_term);
             plant!(core.settings, ResentOnTimer, previous_term = None);
             let Some(previous_term) = previous_term else {
-                progress.probe_from(progress.held().next()); // it needs an image
+                // The probe is the question, once the term is read again. Or it leads to an image.
+                let is_known = core.has_old_entries;
+                plant!(core.settings, ResentOnTimer, is_known = false);
+                progress.probe_from(if is_known { progress.next } else { progress.held().next() });
                 return;
             };
             let (entries, commit, durable) = (Vec::new(), EntryIndex(0), EntryIndex(0));
@@ -338,7 +343,7 @@ impl Core {
         if is_stale || guessed < progress.matched {
             return;
         }
-        // Below the base there is nothing to compare with: the follower needs an image.
+        // Below the base there is nothing to compare with, so the guess is tried as it is.
         let agreed = if guessed < base { guessed } else { self.log.agreement(guessed, guess.1).0 };
         progress.probe_from(agreed.next());
     }
@@ -360,12 +365,14 @@ impl Core {
             return false;
         }
         let previous = EntryIndex(progress.next.0 - 1);
-        if self.log.term_at(previous).is_none() {
-            progress.await_image();
-            out.push(Output::NeedImage { to });
-            return false;
-        }
-        let entries = self.batch(previous.next(), limit);
+        let entries = if previous < self.log.base() {
+            let Some(entries) = self.old_batch(to, out) else { return false };
+            entries
+        } else {
+            progress.old.entries.clear();
+            let kept = self.log.from(previous.next()).take_while(|entry| entry.index <= limit);
+            batch(kept, self.settings.max_append_bytes)
+        };
         let end = EntryIndex(previous.0 + entries.len() as u64);
         self.note_sent(to, end, entries.first().map_or(0, entry_bytes));
         self.send_append(to, previous, entries, out);
@@ -390,39 +397,28 @@ impl Core {
         progress.next = end.next();
     }
 
-    /// Entries from `first` up to `limit`, as many as fit into one append, at least one if any.
-    fn batch(&self, first: EntryIndex, limit: EntryIndex) -> Vec<Entry> {
-        let mut bytes = 0;
-        let fits = |entry: &&Entry| {
-            let fits_first = bytes == 0;
-            bytes += entry_bytes(entry);
-            entry.index <= limit && (fits_first || bytes <= self.settings.max_append_bytes)
-        };
-        self.log.from(first).take_while(fits).cloned().collect()
-    }
-
     /// Sends a heartbeat, which also repeats a probe that may have been lost.
     fn heartbeat_to(&mut self, to: Identity, out: &mut Vec<Output>) {
         if !self.connected.contains(&to) {
             return;
         }
         let base = self.log.base();
+        let State::Leader(leading) = &self.state else { return };
+        let Some(progress) = leading.progress.get(&to) else { return };
+        let probed = EntryIndex(progress.next.0 - 1);
+        let is_probing = matches!(progress.pace, Pace::Probe { .. });
+        let can_probe = !is_probing || probed >= base || self.old_batch(to, out).is_some();
         let State::Leader(leading) = &mut self.state else { return };
         let Some(progress) = leading.progress.get_mut(&to) else { return };
-        let probed = EntryIndex(progress.next.0 - 1);
-        if matches!(progress.pace, Pace::Probe { .. }) && probed < base {
-            progress.await_image();
-            out.push(Output::NeedImage { to });
-        }
         let previous = match &mut progress.pace {
-            Pace::Probe { sent } => {
+            Pace::Probe { sent } if can_probe => {
                 sent.get_or_insert(probed);
                 probed
             }
             // Names an entry that the follower certainly has, so that a heartbeat that overtakes
             // entries is accepted.
             Pace::Replicate if progress.matched >= base => progress.matched,
-            Pace::Replicate | Pace::Image => EntryIndex(0),
+            Pace::Probe { .. } | Pace::Replicate | Pace::Image => EntryIndex(0),
         };
         self.send_append(to, previous, Vec::new(), out);
     }
@@ -454,7 +450,7 @@ impl Core {
         let previous_term = if previous.0 == 0 {
             Term(0)
         } else {
-            let Some(term) = self.log.term_at(previous) else { return };
+            let Some(term) = self.term_for(to, previous) else { return };
             term
         };
         let (commit, durable) = (self.commit, self.durable);
@@ -467,6 +463,17 @@ impl Core {
         let body = MessageBody::Append { previous, previous_term, entries, commit, durable, round };
         self.send(to, self.term(), body, self.hard_sequence, out);
     }
+}
+
+/// As many of the entries as fit into one append, at least one if any.
+pub(super) fn batch<'e>(entries: impl Iterator<Item = &'e Entry>, most_bytes: usize) -> Vec<Entry> {
+    let mut bytes = 0;
+    let fits = |entry: &&Entry| {
+        let fits_first = bytes == 0;
+        bytes += entry_bytes(entry);
+        fits_first || bytes <= most_bytes
+    };
+    entries.take_while(fits).cloned().collect()
 }
 
 /// About how many bytes an entry takes in an append. Never 0.

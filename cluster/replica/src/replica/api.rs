@@ -156,6 +156,13 @@ pub enum Input {
     },
     /// The node's disk currently refuses writes, for this reason; `None` when it works again.
     DiskTrouble(Option<String>),
+    /// The answer to an [`Output::ReadLog`].
+    LogRead {
+        /// From the request.
+        token: u64,
+        /// Entries without gaps, from the wanted one on; none if they cannot be had.
+        entries: Vec<quorate_consensus::Entry>,
+    },
     /// A checkpoint is due. Answered by [`Output::Checkpoint`], unless the node holds no state or
     /// its state may be wrong.
     Checkpoint,
@@ -256,6 +263,9 @@ pub enum Output {
     },
     /// Put this on stable storage, then answer. Only if [`ReplicaSettings::is_durable`].
     Persist(Persist),
+    /// Read these entries from the stored log, then answer. Only if
+    /// [`ReplicaSettings::is_durable`].
+    ReadLog(super::LogRead),
     /// Put this on stable storage when convenient, replacing the previous [`Memory`].
     Remember(Memory),
     /// From now on handshakes carry this account of the state that the node started with.

@@ -109,7 +109,7 @@ pub use register::{NoRecord, Record};
 pub use rollback::{DiskReport, Memory, Provenance, Seen, Trust};
 pub use schema_change::{ChangeRequest, Progress, expect_applications_kept};
 pub use schema_features::has_default_now;
-pub use stored::{Checkpoint, Persist, Stored, StoredLog};
+pub use stored::{Checkpoint, LogRead, Persist, Stored, StoredLog};
 
 /// How often a node whose disk has once refused writes repeats whether it does now, ms.
 const DISK_REPEAT_MS: Ticks = 1_000;
@@ -478,6 +478,11 @@ impl Replica {
             Input::Receive { from, message } => self.receive(from, message, send),
             Input::Persisted { sequence } => self.persisted(sequence),
             Input::DiskTrouble(trouble) => self.disk_trouble(trouble),
+            Input::LogRead { token, entries } => {
+                if let Stage::Member(member) = &mut self.stage {
+                    member.old_log_read(&mut self.node, token, entries);
+                }
+            }
             Input::Checkpoint => {
                 if let Stage::Member(member) = &mut self.stage {
                     member.want_checkpoint();

@@ -153,6 +153,8 @@ pub(crate) struct Node {
     pub(super) keeps_window_open: bool,
     /// The sequence of the newest [`Persist`] that was output; `persisted` is the newest stored.
     pub(super) persisting: u64,
+    /// How many reads of its stored log this process has asked for; numbers them.
+    pub(super) log_reads: u64,
     pub(super) persisted: u64,
     /// Why the disk currently refuses writes.
     pub(super) disk_trouble: Option<String>,
@@ -223,6 +225,7 @@ impl Node {
             wants_clocks: false,
             keeps_window_open: false,
             persisting: 0,
+            log_reads: 0,
             persisted: 0,
             disk_trouble: None,
             has_disk_reports: false,

@@ -115,7 +115,7 @@ impl Peers {
     }
 
     /// Whether the node has the capability; `None` while it is down.
-    fn has(&self, id: NodeId, capability: u64) -> Option<bool> {
+    pub(super) fn has(&self, id: NodeId, capability: u64) -> Option<bool> {
         let peer = self.met.get(&id).filter(|it| it.is_current && it.connected.is_some())?;
         Some(peer.reads? & capability != 0)
     }

@@ -56,6 +56,24 @@ impl Persist {
     }
 }
 
+/// A request for committed entries of the stored log, answered by
+/// [`Input::LogRead`](super::Input::LogRead). It must not hold up any write.
+#[derive(Clone, Copy, Debug)]
+pub struct LogRead {
+    /// Repeated in the answer.
+    pub token: u64,
+    /// The follower that needs them.
+    pub to: Identity,
+    /// The first entry.
+    pub from: EntryIndex,
+    /// No entry after this one is wanted.
+    pub upto: EntryIndex,
+    /// About how much to read, in bytes.
+    pub bytes: u64,
+    /// No entry is wanted if the log from `from` on is longer than this: an image is quicker then.
+    pub rest_bytes_max: Option<u64>,
+}
+
 /// All replicated state of a node after one entry of its log.
 #[derive(Clone)]
 pub struct Checkpoint {

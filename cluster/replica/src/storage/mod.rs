@@ -26,6 +26,7 @@ mod format;
 mod history;
 mod intact;
 mod memory;
+mod old_entries;
 mod opening;
 pub mod placed;
 mod promise;
@@ -50,6 +51,7 @@ pub use crate::planted::StorageBug;
 pub use checkpoints::CheckpointSigns;
 pub use checkpoints::CheckpointWriter;
 pub use format::Ending;
+pub use old_entries::LogReader;
 
 /// The most bytes of entries in one write, unless a single [`Persist`] is larger.
 const BATCH_BYTES_MAX: usize = 64 << 20;

@@ -376,6 +376,7 @@ slot.fill(Err(ReloadError::NotListening));
                 | Command::Persisted { .. }
                 | Command::EndOfDoubt
                 | Command::AskClocks
+                | Command::LogRead(..)
                 | Command::CheckpointDue
                 | Command::DiskTrouble(_)
                 | Command::DiskFailed(_)

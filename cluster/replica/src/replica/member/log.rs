@@ -28,6 +28,8 @@ use crate::event::ClusterEvent;
 pub(super) struct Kept {
     entries: VecDeque<(EntryIndex, usize)>,
     bytes: usize,
+    /// The bytes of all entries that were ever kept.
+    pub(super) total_bytes: u64,
     /// The bytes that were applied since the last look at the free memory.
     unseen_bytes: usize,
     /// That look found the process near a `ulimit`.
@@ -114,6 +116,12 @@ impl Member {
                 node.event(ClusterEvent::Diverged(node.identity().node));
                 let (leader, index) = (by.node, node.applier.applied());
                 self.end = Some(Err(ClusterError::Contradicted { leader, index }));
+            }
+            CoreOutput::NeedEntries { to, from, is_first } => {
+                if !self.read_old_log(node, to, (from, is_first)) {
+                    let entries = Vec::new();
+                    self.core.step(node.now, CoreInput::OldEntries { to, entries }, more);
+                }
             }
             CoreOutput::NeedImage { to } => self.start_image(node, to),
             CoreOutput::ReadReady { token, index } => self.read_ready(node, token, index),
@@ -435,6 +443,7 @@ impl Kept {
         self.entries.push_back((entry.index, bytes_of(entry)));
         self.bytes += bytes_of(entry);
         self.unseen_bytes += bytes_of(entry);
+        self.total_bytes += bytes_of(entry) as u64;
     }
 
     /// `keep_bytes`, or less if the process may lack the memory for more commits like the last.

@@ -237,7 +237,10 @@ impl Member {
         let has_arrived = is_origin && !is_late;
         plant!(node.settings, ReadyTooEarly, has_arrived = true);
         let start = Start { hard, last, last_term, config: config.clone(), entries, commit };
-        let core = Core::new(node.settings.core.clone(), node.identity(), start, node.now);
+        let mut core = Core::new(node.settings.core.clone(), node.identity(), start, node.now);
+        if node.settings.is_durable {
+            core.ask_for_old_entries();
+        }
         let mut member = Self {
             core,
             core_outputs: Default::default(),

@@ -189,11 +189,12 @@ impl Pairing {
     fn misses_peer(&self, view: &View<'_>) -> bool {
         let View { node, core, .. } = *view;
         let Some(peer) = peer(view) else { return false };
-        // Nothing would be committed until the peer has the whole state.
-        let needs_image = core.progress(peer).is_some_and(|it| it.needs_image);
+        // Nothing would be committed until the peer has the whole state, or a long log.
+        let is_far_behind =
+            core.progress(peer).is_some_and(|it| it.needs_image || it.next < core.first());
         let has_just_returned = self.voteless_at.is_some_and(|at| node.now < at + RETURNED_MS);
         let is_stalled = !has_just_returned && claims_for_stall(view, peer);
-        if needs_image || is_stuck_peer(view, peer) || is_stalled {
+        if is_far_behind || is_stuck_peer(view, peer) || is_stalled {
             return true;
         }
         // A win is used even if the peer is back. Otherwise the pair would need a new generation,

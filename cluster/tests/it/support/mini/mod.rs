@@ -465,6 +465,7 @@ impl Mini {
                 Output::Persist(persist) => this.persist(persist),
                 Output::Remember(memory) => this.remember(memory),
                 Output::Provenance(provenance) => this.provenance = provenance,
+                Output::ReadLog(read) => this.reads.push_back(read),
                 Output::Checkpoint(checkpoint) => this.checkpoints.push(checkpoint),
                 Output::Reborn { identity } => {
                     this.identity = identity;
@@ -491,6 +492,13 @@ impl Mini {
             }
         }
         while !self.hold_batches && self.run_batch(node) {}
+        let this = &mut self.nodes[node];
+        let is_reading = !this.holds_reads;
+        if let Some(read) = this.reads.pop_front_if(|_| is_reading) {
+            let reader = this.storage.as_ref().unwrap().log_reader(&read).ok().flatten();
+            let entries = reader.and_then(|it| it.read().ok()?).unwrap_or_default();
+            self.step(node, Input::LogRead { token: read.token, entries });
+        }
         if !self.nodes[node].holds_preparations {
             self.finish_preparation(node);
         }

@@ -63,6 +63,9 @@ pub struct MiniNode {
     /// The newest memory that came while the disk was stalled.
     pub(super) unstored: Option<Memory>,
     pub checkpoints: Vec<Checkpoint>,
+    /// The reads of the log that wait, which they do only while `holds_reads` is set.
+    pub reads: VecDeque<quorate_cluster::replica::LogRead>,
+    pub holds_reads: bool,
     pub identity: Identity,
     pub replica: Replica,
     pub database: Database,
@@ -156,6 +159,8 @@ impl MiniNode {
             stalled: false,
             unstored: None,
             checkpoints: Vec::new(),
+            reads: VecDeque::new(),
+            holds_reads: false,
             identity,
             replica,
             database,

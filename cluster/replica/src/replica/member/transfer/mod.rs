@@ -20,8 +20,10 @@
 //! one that forgot the transfer, starts over with a newer image.
 //!
 //! The parts: `sending` and `receiving` are the two sides of one image, `pace` says when a piece
-//! may be made, `tail` how much of the log is kept meanwhile.
+//! may be made, `tail` how much of the log is kept meanwhile. `old_log` spares a node the image if
+//! the leader's disk has the entries that it lacks.
 
+mod old_log;
 mod pace;
 mod receiving;
 mod sending;
@@ -55,6 +57,7 @@ pub(super) struct Transfers {
     sending: BTreeMap<Identity, Sending>,
     /// The log that each receiver needs, from the start of its image until it has caught up.
     tails: BTreeMap<Identity, Tail>,
+    reads: old_log::Reads,
     receiving: Option<Receiving>,
     /// The sequence of the write that stores the image installed last.
     installed_with: u64,
@@ -70,6 +73,7 @@ impl Transfers {
     pub(super) fn stop_sending(&mut self) {
         self.sending.clear();
         self.tails.clear();
+        self.reads.clear();
     }
 
     /// True if a linked receiver waits for the rest of an image.
@@ -90,7 +94,10 @@ impl Transfers {
 
     /// True if there is periodic work to do.
     pub(super) fn is_busy(&self) -> bool {
-        !self.sending.is_empty() || !self.tails.is_empty() || self.receiving.is_some()
+        !self.sending.is_empty()
+            || !self.tails.is_empty()
+            || !self.reads.is_empty()
+            || self.receiving.is_some()
     }
 
     /// When a piece can be sent next.
@@ -171,6 +178,9 @@ impl Member {
         let before = self.transfers.tails.get(&to);
         let tail = Tail::new(last, sending.total_bytes(), before);
         let tail = tail.within(node.applier.memory_budget(), node.applier.segment_size_bytes());
+        // If the disk has not served behind the last image, the memory has to.
+        let is_on_disk = before.is_none() && node.sends_old_log_to(to);
+        let tail = if is_on_disk { tail.on_disk(self.kept.total_bytes) } else { tail };
         self.transfers.tails.insert(to, tail);
         self.transfers.sending.insert(to, sending);
         node.counters.images_sent += 1;
@@ -221,6 +231,7 @@ impl Member {
         if !self.is_leading() {
             return;
         }
+        self.look_at_old_log(node);
         let first_kept = self.core.first();
         let peers: Vec<Identity> = self.transfers.sending.keys().copied().collect();
         for peer in peers {
@@ -230,17 +241,17 @@ impl Member {
                 self.transfers.sending.remove(&peer); // not a member any more
                 continue;
             }
-            if first_kept > id.last.next() {
+            let tail = self.transfers.tails.get(&peer);
+            let is_on_disk =
+                tail.is_some_and(|it| it.fits_disk(self.kept.total_bytes, node.log_keep_bytes()));
+            let is_outrun = first_kept > id.last.next() && !is_on_disk;
+            if is_outrun {
                 sending.release_state();
             }
             match sending.due(node.now) {
                 // The log after the image is gone, so the image is useless however much of it
                 // arrived. A silent receiver gets no new one: its disk may be full.
-                Due::Nothing
-                    if node.is_linked(peer)
-                        && first_kept > id.last.next()
-                        && sending.is_answered() =>
-                {
+                Due::Nothing if node.is_linked(peer) && is_outrun && sending.is_answered() => {
                     self.restart_image(node, peer);
                 }
                 Due::Nothing => {}
@@ -278,7 +289,8 @@ impl Member {
         let keep_bytes = node.log_keep_bytes();
         let mut hold = None;
         // A receiver can begin again, but a leader whose allocation fails would abort.
-        let tails = self.transfers.tails.iter().filter(|_| !MemoryBudget::is_nearly_spent(0));
+        let in_memory = self.transfers.tails.iter().filter(|(_, tail)| !tail.is_on_disk());
+        let tails = in_memory.filter(|_| !MemoryBudget::is_nearly_spent(0));
         for (peer, tail) in tails {
             let matched = self.core.progress(*peer).map_or(EntryIndex(0), |p| p.matched);
             hold = Some(tail.hold(matched, keep_bytes).and(hold));

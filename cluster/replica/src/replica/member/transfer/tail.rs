@@ -9,6 +9,8 @@
 //!
 //! The receiver may be paused, so the first allowance is small beside the segment, and no allowance
 //! exceeds the memory budget. Once it cannot grow, the image is sent without rests instead.
+//!
+//! A leader with a disk reads the log behind a first image from there, and keeps none in memory.
 
 use quorate_consensus::{EntryIndex, Ticks};
 use quorate_engine::MemoryBudget;
@@ -37,6 +39,8 @@ pub(super) struct Tail {
     /// The bounds that memory sets to the first allowance, and to all.
     first_bytes_max: usize,
     bytes_max: usize,
+    /// If the log is read from the disk: the bytes that were logged before the image.
+    disk_from_bytes: Option<u64>,
 }
 
 /// A part of the log that must not be compacted yet.
@@ -53,7 +57,30 @@ impl Tail {
     pub(super) fn new(last: EntryIndex, image_bytes: u64, before: Option<&Self>) -> Self {
         let outruns = before.map_or(0, |before| before.outruns.saturating_add(1));
         let (first_bytes_max, bytes_max) = (usize::MAX, usize::MAX);
-        Self { last, image_bytes, outruns, cut_at: None, first_bytes_max, bytes_max }
+        Self {
+            last,
+            image_bytes,
+            outruns,
+            cut_at: None,
+            first_bytes_max,
+            bytes_max,
+            disk_from_bytes: None,
+        }
+    }
+
+    /// The same tail, which is read from the disk. `logged_bytes` counts all entries until now.
+    pub(super) fn on_disk(self, logged_bytes: u64) -> Self {
+        Self { disk_from_bytes: Some(logged_bytes), ..self }
+    }
+
+    pub(super) fn is_on_disk(&self) -> bool {
+        self.disk_from_bytes.is_some()
+    }
+
+    /// True if the tail is on disk, and no longer than a newer image would be.
+    pub(super) fn fits_disk(&self, logged_bytes: u64, log_keep_bytes: usize) -> bool {
+        let most_bytes = self.image_bytes.max((log_keep_bytes as u64).saturating_mul(2));
+        self.disk_from_bytes.is_some_and(|from_bytes| logged_bytes - from_bytes <= most_bytes)
     }
 
     /// The same tail, on a leader with this budget and segment.
