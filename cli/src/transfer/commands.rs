@@ -2,7 +2,7 @@
 
 use clap::Args;
 use quorate::Database;
-use quorate::schema::Type;
+use quorate::schema::{ClassDef, Type};
 
 use super::options::{ExportOptions, ImportOptions};
 use crate::failure::{Failure, status};
@@ -59,11 +59,7 @@ fn destination(source: &Source, options: &ImportOptions) -> Result<Database, Fai
         let empty = visit(guest.clone().with_classes([""; 0]))?;
         source::catch_up(&empty); // without a quorum the import fails later, and says why
         let table = super::import::table_name(empty.dictionary(), options).unwrap_or_default();
-        let may_refer = |ty: &Type| {
-            matches!(ty, Type::Ref(_) | Type::Struct(_) | Type::Vector(_) | Type::Array(..))
-        };
-        let class = empty.dictionary().class_by_name(&table);
-        let is_alone = class.map(|class| !class.fields.iter().any(|field| may_refer(&field.ty)));
+        let is_alone = empty.dictionary().class_by_name(&table).map(stands_alone);
         drop(empty);
         match is_alone {
             None => return visit(guest.with_coming_class(&table)),
@@ -74,6 +70,37 @@ fn destination(source: &Source, options: &ImportOptions) -> Result<Database, Fai
     let opened = source::open(&source)?;
     opened.expect_writable()?;
     Ok(opened.database)
+}
+
+/// True if the records of a class refer to no others.
+fn stands_alone(class: &ClassDef) -> bool {
+    let may_refer = |ty: &Type| {
+        matches!(ty, Type::Ref(_) | Type::Struct(_) | Type::Vector(_) | Type::Array(..))
+    };
+    !class.fields.iter().any(|field| may_refer(&field.ty))
+}
+
+/// Of a cluster, only the table of the export is fetched, unless it may refer to others.
+fn origin(source: &Source, options: &ExportOptions) -> Result<Database, Failure> {
+    source.expect_no_idle_key()?;
+    let mut source = Source { read_only: true, ..source.clone() };
+    let is_local = source.db.is_some() || source.attach.is_some() || source.schema.is_some();
+    if !is_local
+        && source.classes.is_empty()
+        && let Some(address) = source::address(&source.node)
+    {
+        let guest = source.node.guest_options()?.with_read_only(true).with_classes([""; 0]);
+        let empty = Database::visit(&address, guest).map_err(Failure::new)?;
+        if super::class_named(empty.dictionary(), &options.table).is_none() {
+            // The table may just have been made through another node.
+            source::catch_up(&empty).inspect(|why| source::warn_of_lag(why));
+        }
+        let class = super::table(empty.dictionary(), &options.table).map_err(Failure::new)?;
+        if stands_alone(class) && !class.local {
+            source.classes.push(class.name.clone());
+        }
+    }
+    Ok(source::open(&source)?.database)
 }
 
 /// Among the results of a script the summary is `aside`, on standard error.
@@ -98,9 +125,9 @@ pub(crate) fn export(ExportCommand { options, source }: &ExportCommand) -> u8 {
     if !source::is_named(source) {
         return unnamed("--db PATH, --attach NAME or --node ADDR");
     }
-    status(source::open(&Source { read_only: true, ..source.clone() }).and_then(|opened| {
+    status(origin(source, options).and_then(|database| {
         interrupt::catch(false);
-        super::export::export(&opened.database, options)?.inspect(|told| output::line(told));
+        super::export::export(&database, options)?.inspect(|told| output::line(told));
         Ok(())
     }))
 }
