@@ -143,12 +143,12 @@ pub struct ClusterParams {
     /// How much of the log is kept for nodes that are down, bytes; default 64 MiB, or a sixteenth
     /// of the memory in a machine or container with less than 1 GiB.
     ///
-    /// It is capped at a quarter of the state's size or 4 MiB, whichever is more: a node that needs
-    /// more receives the whole state, which is faster. Until that node has caught up, the log is
-    /// kept for it up to the size of the state or twice this value, but within a quarter of the
-    /// memory limit or 32 MiB. That allowance doubles each time it was not enough, up to sixteen
-    /// times and as far as the memory allows. For a connected node at least four full batches
-    /// (`window_bytes`) are kept.
+    /// It is capped at a quarter of the state's size or 4 MiB, whichever is more. A node that needs
+    /// more catches up from the leader's log on disk, or else receives the whole state. Until that
+    /// node has caught up, a leader without a disk keeps the log for it up to the size of the state
+    /// or twice this value, but within a quarter of the memory limit or 32 MiB. That allowance
+    /// doubles each time it was not enough, up to sixteen times and as far as the memory allows.
+    /// For a connected node at least four full batches (`window_bytes`) are kept.
     pub log_keep_bytes: u64,
     /// Share of the database's connections that may have a commit in progress at a time, percent;
     /// default 50. The others wait.

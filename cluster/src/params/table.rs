@@ -523,9 +523,9 @@ table! {
             .by_default("64MiB, or less in a small container")
             .sets(field!(log_keep_bytes))
             .help("How much of the log is kept for nodes that are down")
-            .advice("It is capped at a quarter of the data or 4 MiB, whichever is more. A node \
-                     that needs more receives a state snapshot. A node may also run this far ahead \
-                     of its disk.");
+            .advice("It is capped at a quarter of the data or 4 MiB, whichever is more. Older \
+                     entries come from the leader's disk, if it has one. A node may also run this \
+                     far ahead of its disk.");
         SYNC_MSG_SIZE_BYTES = row("sync_msg_size_bytes", Size(KIB, 64 * MIB), NODE)
             .default("256KiB")
             .sets(field!(sync_msg_size_bytes))
