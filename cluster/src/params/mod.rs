@@ -117,7 +117,8 @@ pub struct ClusterParams {
     /// How many objects a snapshot chunk holds at most; default 1024.
     pub sync_msg_objects: u32,
     /// How many bytes of state a leader sends in a second, to all joining nodes together; default
-    /// 0: as many as it can, and while transactions commit one chunk in three milliseconds.
+    /// 0: as many as it can, and while transactions commit two chunks in a millisecond. It also
+    /// limits the log that a returning node gets from the leader's disk.
     pub sync_rate_bytes_per_s: u64,
     /// The most data that may wait to be sent on one connection, bytes. A peer that falls
     /// further behind is disconnected and catches up when it is back; the other nodes are not

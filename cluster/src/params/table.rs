@@ -539,7 +539,8 @@ table! {
             .default("0")
             .sets(field!(sync_rate_bytes_per_s))
             .help("How much snapshot data is sent per second to all joining nodes together (0 for \
-                   as much as commits allow)");
+                   as much as commits allow)")
+            .advice("It also limits the log that a returning node gets from the leader's disk.");
     }
 
     "Connections" {

@@ -22,6 +22,7 @@ use quorate_log::LogError;
 use tracing::{error, info, warn};
 
 use super::command::Command;
+use super::log_reader::{self, LastReads};
 use super::shared::Shared;
 use crate::disk;
 use crate::disk_watch::DiskWatch;
@@ -89,6 +90,7 @@ impl LogWriter {
             is_data_lost: false,
             set_aside_for: None,
             measure_at: now,
+            last_reads: LastReads::new(),
             queue: VecDeque::new(),
             waiting: Vec::new(),
             checkpoint: None,
@@ -175,6 +177,7 @@ struct Keeping {
     set_aside_for: Option<u64>,
     /// When the free room is measured next.
     measure_at: Instant,
+    last_reads: LastReads,
     queue: VecDeque<Persist>,
     /// The senders of the [`Job::Hold`]s that wait until everything is stored.
     waiting: Vec<Sender<()>>,
@@ -357,7 +360,9 @@ impl Keeping {
             Job::Hold(held) => self.waiting.push(held),
             Job::Checkpoint(checkpoint) => self.checkpoint = Some(checkpoint),
             Job::Remember(memory) => self.storage.remember(memory),
-            Job::Read(read) => super::log_reader::start(&self.storage, read, &self.shared),
+            Job::Read(read) => {
+                log_reader::start(&self.storage, read, &mut self.last_reads, &self.shared)
+            }
             Job::SetAside(epoch) => self.set_aside_for = self.storage.has_state().then_some(epoch),
             Job::End(ending) => *next = Next::End(ending),
         }

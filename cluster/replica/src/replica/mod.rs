@@ -109,7 +109,7 @@ pub use register::{NoRecord, Record};
 pub use rollback::{DiskReport, Memory, Provenance, Seen, Trust};
 pub use schema_change::{ChangeRequest, Progress, expect_applications_kept};
 pub use schema_features::has_default_now;
-pub use stored::{Checkpoint, LogRead, Persist, Stored, StoredLog};
+pub use stored::{Checkpoint, LogHold, LogRead, Persist, Stored, StoredLog};
 
 /// How often a node whose disk has once refused writes repeats whether it does now, ms.
 const DISK_REPEAT_MS: Ticks = 1_000;

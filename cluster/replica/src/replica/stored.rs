@@ -74,6 +74,15 @@ pub struct LogRead {
     pub rest_bytes_max: Option<u64>,
 }
 
+/// Entries that a follower needs, and that should stay in the stored log if there is room.
+#[derive(Clone, Copy, Debug)]
+pub struct LogHold {
+    /// The first of them.
+    pub from: EntryIndex,
+    /// The hold ends if the log from there on is longer than this.
+    pub bytes_max: u64,
+}
+
 /// All replicated state of a node after one entry of its log.
 #[derive(Clone)]
 pub struct Checkpoint {
@@ -87,6 +96,8 @@ pub struct Checkpoint {
     pub head: ImageHead,
     /// Tells its writer when to hurry.
     pub pressure: Pressure,
+    /// Entries to keep although the checkpoints cover them.
+    pub hold: Option<LogHold>,
     image: Arc<Mutex<Option<ImageStream>>>,
 }
 
@@ -98,7 +109,8 @@ impl Checkpoint {
         image: ImageStream,
     ) -> Self {
         let pressure = image.pressure();
-        Self { identity, last, sequence, head, pressure, image: Arc::new(Mutex::new(Some(image))) }
+        let image = Arc::new(Mutex::new(Some(image)));
+        Self { identity, last, sequence, head, pressure, hold: None, image }
     }
 
     /// Takes the data. Only the first call returns it.

@@ -12,7 +12,10 @@ use quorate_log::LogError;
 use super::Storage;
 use super::format::Label;
 use super::slot::Slot;
-use crate::replica::Checkpoint;
+use crate::replica::{Checkpoint, LogHold};
+
+/// With less free room than this, the log is not held for followers.
+const HOLD_ROOM_BYTES: u64 = 1 << 30;
 
 /// A checkpoint that is being written; see [`Storage::checkpoint_writer`].
 #[derive(Debug)]
@@ -126,11 +129,18 @@ impl Storage {
             self.schedule.hurry();
         }
         if let Some(last) = self.slots.iter().map(last).min().flatten() {
-            self.log.release(last.0);
+            let hold = writer.checkpoint.hold.filter(|hold| self.can_hold(*hold));
+            self.log.release(hold.map_or(last.0, |hold| last.0.min(hold.from.0.saturating_sub(1))));
             self.is_unsynced = true; // a release counts from the next sync on
             self.sync()?;
         }
         Ok(())
+    }
+
+    fn can_hold(&self, hold: LogHold) -> bool {
+        self.log.shortage().is_none()
+            && self.log.bytes_from(hold.from.0) <= hold.bytes_max
+            && self.disk.free_bytes().is_ok_and(|bytes| bytes >= HOLD_ROOM_BYTES)
     }
 
     /// The slot whose checkpoint is least valuable.

@@ -2,7 +2,6 @@
 
 use super::{machines, write_checkpoint};
 use crate::support::mini::{Machine, Mini, others, settings};
-use quorate_cluster::replica::Input;
 use quorate_cluster::wire::LEVEL_0_4;
 
 const RANKS: [u32; 3] = [1, 1, 1];
@@ -18,9 +17,14 @@ struct Scene {
 impl Scene {
     /// A cluster with some `records`, which keeps hardly any log in memory. One node is cut off.
     fn with(records: usize) -> Scene {
+        Scene::at_rate(records, 0)
+    }
+
+    fn at_rate(records: usize, bytes_per_s: u64) -> Scene {
         let disks = machines(3);
         let mut mini = Mini::open_with(&RANKS, &disks, true, |settings| {
             settings.log_keep_bytes = 1_000;
+            settings.image_rate_bytes_per_s = bytes_per_s;
             settings.core.max_append_bytes = 10_000;
             (settings.image_piece_objects, settings.window_bytes) = (100, 200);
         });
@@ -70,6 +74,14 @@ fn a_log_that_is_shorter_than_the_state_spares_the_image() {
 #[test]
 fn a_log_that_is_longer_than_the_state_does_not() {
     assert_eq!(Scene::with(0).images_to_return(), 1);
+}
+
+#[test]
+fn the_log_is_sent_at_the_rate_that_the_user_has_set() {
+    let mut scene = Scene::at_rate(3_000, 2_000);
+    let began = scene.mini.now();
+    assert_eq!(scene.images_to_return(), 0);
+    assert!(scene.mini.now() - began > 1_000, "{} ms", scene.mini.now() - began);
 }
 
 #[test]
@@ -126,7 +138,9 @@ fn the_log_behind_an_image_comes_from_the_disk() {
     scene.mini.run(10);
     assert_eq!(scene.mini.nodes[leader].replica.counters().images_sent, 1);
     scene.commit(100);
-    scene.mini.step(leader, Input::Flush);
+    for _ in 0..2 {
+        write_checkpoint(&mut scene.mini, leader);
+    }
     let core = scene.mini.nodes[leader].replica.core().unwrap();
     let kept = core.entries_from(core.first()).count();
     assert!(kept < 20, "{kept} entries are in memory");

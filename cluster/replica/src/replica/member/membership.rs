@@ -137,7 +137,7 @@ impl Member {
         let prospects = Prospects {
             is_led: self.may_commit(node) && self.core.leader().is_some(),
             unable_since: self.unable_since,
-            is_helping: self.transfers.is_helping(node),
+            is_helping: self.transfers.is_helping(node) || self.oldest_wanted_entry(node).is_some(),
         };
         let effects = self.membership.finish(&view!(self, node), prospects);
         self.obey_membership(node, effects);

@@ -50,7 +50,8 @@ impl Member {
     /// It is time for a checkpoint.
     pub(in super::super) fn checkpoint_due(&self, node: &mut Node) {
         if !self.digests.is_disputed() && !self.has_diverged() {
-            let checkpoint = self.checkpoint(node);
+            let mut checkpoint = self.checkpoint(node);
+            checkpoint.hold = self.old_log_hold(node);
             node.output(Output::Checkpoint(checkpoint));
         }
     }

@@ -73,7 +73,7 @@ impl Transfers {
     pub(super) fn stop_sending(&mut self) {
         self.sending.clear();
         self.tails.clear();
-        self.reads.clear();
+        self.reads = old_log::Reads::default();
     }
 
     /// True if a linked receiver waits for the rest of an image.
@@ -102,7 +102,7 @@ impl Transfers {
 
     /// When a piece can be sent next.
     pub(super) fn next_piece_at(&self, node: &Node) -> Ticks {
-        if self.sending.is_empty() {
+        if self.sending.is_empty() && !self.reads.has_put_off() {
             return NEVER;
         }
         let limits = limits(node);
@@ -116,7 +116,7 @@ impl Transfers {
                 NEVER
             }
         });
-        next.min().unwrap_or(NEVER)
+        next.chain(self.reads.has_put_off().then_some(opens_at)).min().unwrap_or(NEVER)
     }
 
     /// The next receiver that has room, round-robin in order of identity.
@@ -198,6 +198,9 @@ impl Member {
 
     /// Sends the pieces that are ready, and makes one more if there is room.
     pub(super) fn pump_images(&mut self, node: &mut Node) {
+        if self.transfers.reads.has_put_off() {
+            self.resume_old_log(node);
+        }
         if self.digests.is_disputed() {
             return; // a state that may be wrong is not sent
         }

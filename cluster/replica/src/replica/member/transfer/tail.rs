@@ -73,6 +73,11 @@ impl Tail {
         Self { disk_from_bytes: Some(logged_bytes), ..self }
     }
 
+    /// True if the entry is the image's last one, or behind that.
+    pub(super) fn has(&self, index: EntryIndex) -> bool {
+        index >= self.last
+    }
+
     pub(super) fn is_on_disk(&self) -> bool {
         self.disk_from_bytes.is_some()
     }
