@@ -20,6 +20,7 @@ mod loading;
 mod machine;
 mod mapping;
 mod mark;
+mod numbers;
 mod pages;
 mod pins;
 #[cfg(feature = "planted-bugs")]
@@ -51,7 +52,7 @@ pub use pins::{Head, Held, Paused, Pinned, Publisher, Session, Slot};
 pub use planted::Bug;
 pub use reader::{Ids, Reader};
 pub use region::{Assembly, Drafts, IndexShape, Origin, Region};
-pub use rows::{ByPlace, Stored};
+pub use rows::{ByPlace, CREATION_MAX, Stored};
 pub use segment::opened_bytes;
 #[cfg(feature = "planted-bugs")]
 pub use shortage::refuse_memory;

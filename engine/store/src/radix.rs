@@ -1,7 +1,7 @@
 //! Numbers by number: a tree of 64 ways that finds the place of a number from its bits.
 //!
-//! The table of pages of records is one (number to address), the stack of free places another
-//! (position to id). A node has no header that readers need, so a lookup touches one line a level,
+//! The table of pages of records is one (number to address), and `numbers` holds ids in
+//! one, such as the stack of free places. A node has no header that readers need, so a lookup touches one line a level,
 //! and of a million entries only the last level misses the cache.
 //!
 //! [`Radix::remove`] frees the nodes that become empty, so a walk costs what is there now. The
@@ -12,7 +12,7 @@
 
 use zerocopy::{FromBytes, FromZeros, IntoBytes};
 
-use crate::mark::Word32;
+use crate::mark::Word64;
 use crate::rubble::{Piece, Values};
 use crate::segment::{Address, Object, Segment};
 use crate::space::Space;
@@ -37,7 +37,7 @@ struct Node {
     birth: u64,
     reserved: u64,
     /// Addresses of nodes, on the last level values.
-    slots: [Word32; WAYS],
+    slots: [Word64; WAYS],
 }
 
 impl Object for Node {}
@@ -54,14 +54,14 @@ fn node(segment: &Segment, at: Address) -> &Node {
 
 /// The value of `key` in its node of the last level; 0 if it has none.
 #[inline]
-pub(crate) fn value_in(segment: &Segment, at: Address, key: u64) -> u32 {
+pub(crate) fn value_in(segment: &Segment, at: Address, key: u64) -> u64 {
     if at.is_none() { 0 } else { node(segment, at).slots[slot_of(key, 0)].load() }
 }
 
 /// Prefetches the cache line that [`value_in`] will read.
 #[inline]
 pub(crate) fn prefetch_in(segment: &Segment, at: Address, key: u64) {
-    segment.prefetch(at, std::mem::offset_of!(Node, slots) + 4 * slot_of(key, 0));
+    segment.prefetch(at, std::mem::offset_of!(Node, slots) + 8 * slot_of(key, 0));
 }
 
 fn edit(space: &mut Space, at: Address) -> &mut Node {
@@ -80,7 +80,7 @@ pub(crate) fn take_apart(
     let slots = node(segment, at)
         .slots
         .iter()
-        .map(Word32::load)
+        .map(Word64::load)
         .enumerate()
         .filter(|(_, value)| *value > 0);
     pieces.extend(slots.filter_map(|(slot, value)| {
@@ -124,7 +124,7 @@ impl Radix {
 
     /// The value of `key`; 0 if it has none.
     #[inline]
-    pub(crate) fn get(&self, segment: &Segment, key: u64) -> u32 {
+    pub(crate) fn get(&self, segment: &Segment, key: u64) -> u64 {
         value_in(segment, self.last_node(segment, key), key)
     }
 
@@ -158,14 +158,25 @@ impl Radix {
     }
 
     /// Gives `key` a value, 0 for none; gives the one it had.
-    pub(crate) fn set(&mut self, space: &mut Space, key: u64, value: u32) -> u32 {
+    pub(crate) fn set(&mut self, space: &mut Space, key: u64, value: u64) -> u64 {
+        self.change(space, key, |_| value)
+    }
+
+    /// [`Radix::set`] of a value that follows from the old one.
+    #[inline(always)]
+    pub(crate) fn change(&mut self, space: &mut Space, key: u64, new: impl Fn(u64) -> u64) -> u64 {
         self.reach(space, key);
-        self.set_within(space, key, value)
+        self.change_within(space, key, new)
     }
 
     /// [`Radix::set`], if `key` or a greater one was ever set.
     #[inline(always)]
-    pub(crate) fn set_within(&mut self, space: &mut Space, key: u64, value: u32) -> u32 {
+    pub(crate) fn set_within(&mut self, space: &mut Space, key: u64, value: u64) -> u64 {
+        self.change_within(space, key, |_| value)
+    }
+
+    #[inline(always)]
+    fn change_within(&mut self, space: &mut Space, key: u64, new: impl Fn(u64) -> u64) -> u64 {
         debug_assert!(self.holds(key), "key {key} is beyond {} levels", self.levels);
         self.root = own(space, self.root);
         let mut at = self.root;
@@ -178,12 +189,12 @@ impl Radix {
         }
         let slot = &mut edit(space, at).slots[slot_of(key, 0)];
         let old = slot.load();
-        slot.set(value);
+        slot.set(new(old));
         old
     }
 
     /// Takes the value of a key that has one, and frees the nodes that have none left.
-    pub(crate) fn remove(&mut self, space: &mut Space, key: u64) -> u32 {
+    pub(crate) fn remove(&mut self, space: &mut Space, key: u64) -> u64 {
         debug_assert!(self.holds(key), "key {key} is beyond {} levels", self.levels);
         self.root = own(space, self.root);
         remove_below(space, self.root, self.levels - 1, key)
@@ -191,7 +202,7 @@ impl Radix {
 
     /// [`Radix::set`] of a key above all that were ever set. As a rule it copies no node, so
     /// readers must never ask for a key above the greatest of their version: see `mark`.
-    pub(crate) fn append(&mut self, space: &mut Space, key: u64, value: u32) {
+    pub(crate) fn append(&mut self, space: &mut Space, key: u64, value: u64) {
         self.reach(space, key);
         let mut at = self.root;
         for level in (1..self.levels).rev() {
@@ -216,7 +227,7 @@ impl Radix {
     /// Adds levels until `key` fits.
     #[inline]
     fn reach(&mut self, space: &mut Space, key: u64) {
-        assert!(key <= KEY_MAX, "no more than 2^32 places fit into a segment");
+        assert!(key <= KEY_MAX, "a table has no more than 2^32 places");
         while !self.holds(key) {
             let above = create(space);
             edit(space, above).slots[0].set(self.root.0);
@@ -226,7 +237,7 @@ impl Radix {
     }
 
     /// The first key from `from` on that has a value, with it.
-    pub(crate) fn next_from(&self, segment: &Segment, from: u64) -> Option<(u64, u32)> {
+    pub(crate) fn next_from(&self, segment: &Segment, from: u64) -> Option<(u64, u64)> {
         self.next_between(segment, from, KEY_MAX)
     }
 
@@ -236,7 +247,7 @@ impl Radix {
         segment: &Segment,
         from: u64,
         last: u64,
-    ) -> Option<(u64, u32)> {
+    ) -> Option<(u64, u64)> {
         if !self.holds(from) || from > last {
             return None;
         }
@@ -250,7 +261,7 @@ impl Radix {
         level: u32,
         from: u64,
         last: u64,
-    ) -> Option<(u64, u32)> {
+    ) -> Option<(u64, u64)> {
         let slots = &node(segment, at).slots;
         let first = slot_of(from, level);
         let base = from >> ((level + 1) * BITS) << ((level + 1) * BITS);
@@ -280,7 +291,7 @@ impl Radix {
         &self,
         space: &Space,
         version: u64,
-        show: &mut impl FnMut(u64, u32),
+        show: &mut impl FnMut(u64, u64),
     ) {
         if let Some(level) = self.levels.checked_sub(1) {
             each_below(space, (self.root, level, 0), version, show);
@@ -288,7 +299,7 @@ impl Radix {
     }
 
     /// The last key up to `to` that has a value, with it.
-    pub(crate) fn last_to(&self, segment: &Segment, to: u64) -> Option<(u64, u32)> {
+    pub(crate) fn last_to(&self, segment: &Segment, to: u64) -> Option<(u64, u64)> {
         if self.levels == 0 {
             return None;
         }
@@ -302,7 +313,7 @@ impl Radix {
         at: Address,
         level: u32,
         to: u64,
-    ) -> Option<(u64, u32)> {
+    ) -> Option<(u64, u64)> {
         let slots = &node(segment, at).slots;
         let last = slot_of(to, level);
         let base = to >> ((level + 1) * BITS) << ((level + 1) * BITS);
@@ -323,7 +334,7 @@ impl Radix {
 }
 
 /// [`Radix::remove`] in a node that is owned.
-fn remove_below(space: &mut Space, at: Address, level: u32, key: u64) -> u32 {
+fn remove_below(space: &mut Space, at: Address, level: u32, key: u64) -> u64 {
     let slot = slot_of(key, level);
     let value = edit(space, at).slots[slot].load();
     if level == 0 {
@@ -348,7 +359,7 @@ fn each_below(
     space: &Space,
     (at, level, first): (Address, u32, u64),
     version: u64,
-    show: &mut impl FnMut(u64, u32),
+    show: &mut impl FnMut(u64, u64),
 ) {
     let Node { birth, slots, .. } = node(space.segment(), at);
     if *birth < version {

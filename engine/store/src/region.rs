@@ -35,7 +35,7 @@ use std::num::NonZeroU32;
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use crate::radix::Radix;
+use crate::numbers::Numbers;
 use crate::reader::Reader;
 use crate::rows::{Rows, outer_of};
 use crate::rubble::Rubble;
@@ -65,7 +65,7 @@ pub(crate) struct Table {
     pub(crate) records: Rows,
     pub(crate) live: u64,
     /// Places of removed records by position in the stack: see [`Table::free_place`].
-    pub(crate) free: Radix,
+    pub(crate) free: Numbers,
     pub(crate) free_count: u64,
     pub(crate) next_id: u64,
     pub(crate) next_autoid: u64,
@@ -82,7 +82,7 @@ impl Table {
     }
 
     pub(crate) fn empty(first_index: u32) -> Table {
-        let (records, free) = (Rows::default(), Radix::default());
+        let (records, free) = (Rows::default(), Numbers::default());
         Table { records, live: 0, free, free_count: 0, next_id: 1, next_autoid: 1, first_index }
     }
 }
@@ -459,6 +459,13 @@ impl Region {
         head.free.set(&mut self.space, head.free_count, place);
         head.free_count += 1;
         self.note(Step::PlaceFreed { table });
+    }
+
+    /// How many more records a table can get. Its ids have 32 bits.
+    #[inline]
+    pub fn places_left(&self, table: usize) -> u64 {
+        let Table { next_id, free_count, .. } = &self.tables[table];
+        u64::from(u32::MAX).saturating_sub(*next_id) + free_count
     }
 
     /// A place for a new record: the one freed last, else a new one.

@@ -5,6 +5,8 @@
 //!   row:   | creation 8 | length 4 | bytes ..., or of long ones the address of their object |
 //! ```
 //!
+//! A row has four bytes for that address. Its high bits stand above the creation.
+//!
 //! So a lookup hardly waits for the table of pages, which is a quarter of one of records; and where
 //! a row stands is known before the page is read, if its rows are as long as those of the page made
 //! last. The price is that a change copies the neighbours, too: eight in a page are found a little
@@ -58,11 +60,17 @@ const ROW_HEADER_BYTES: usize = 12;
 /// The longest record that stands in a page.
 const INLINE_MAX: usize = 244;
 
-const ROW_MIN: usize = ROW_HEADER_BYTES + size_of::<Address>();
+const ROW_MIN: usize = ROW_HEADER_BYTES + size_of::<u32>();
 const ROW_MAX: usize = ROW_HEADER_BYTES + INLINE_MAX;
 
 /// Set in the length of a record that has an object of its own: its birth, then its bytes.
 const OUTER: u32 = 1 << 31;
+
+/// The bits that a creation may have.
+const CREATION_BITS: u32 = u64::BITS - (Address::BITS - u32::BITS);
+
+/// The highest creation of a record.
+pub const CREATION_MAX: u64 = (1 << CREATION_BITS) - 1;
 
 /// The length of the header of such an object.
 const BIRTH_BYTES: usize = 8;
@@ -70,7 +78,7 @@ const BIRTH_BYTES: usize = 8;
 /// One record, in place.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stored<'s> {
-    /// The creation number that the user gave.
+    /// The creation number that the user gave, at most [`CREATION_MAX`].
     pub creation: u64,
     /// Its bytes.
     pub image: &'s [u8],
@@ -209,7 +217,7 @@ fn outer_record<'s>(segment: &'s Segment, row: &[u8]) -> Option<Stored<'s>> {
     let (outer, _) = outer_of(row)?;
     // SAFETY: its row names it and says how long it is; it is at rest as the row is.
     let image = unsafe { segment.bytes(outer, BIRTH_BYTES, length) };
-    Some(Stored { creation, image })
+    Some(Stored { creation: creation & CREATION_MAX, image })
 }
 
 /// A row's creation, its length, and whether it has an object.
@@ -230,8 +238,10 @@ fn fill_row(row: &mut [u8], creation: u64, length: u32, bytes: &[u8]) {
 
 /// The object of a row that has one, and its size in units.
 pub(crate) fn outer_of(row: &[u8]) -> Option<(Address, u32)> {
-    let (_, length, is_outer) = row_header(row);
-    let at = row[ROW_HEADER_BYTES..].first_chunk().map(|at| Address(u32::from_ne_bytes(*at)));
+    let (creation, length, is_outer) = row_header(row);
+    let whole =
+        |low: &_| Address::joined(u32::from_ne_bytes(*low), (creation >> CREATION_BITS) as u8);
+    let at = row[ROW_HEADER_BYTES..].first_chunk().map(whole);
     at.filter(|_| is_outer).map(|at| (at, (BIRTH_BYTES + length).div_ceil(UNIT_BYTES) as u32))
 }
 
@@ -393,7 +403,7 @@ impl Rows {
         // SAFETY: it is a page with this header, and a row up to the mark is at rest.
         let row = unsafe { segment.bytes(spot.page, head.start(place), head.row_bytes) };
         let (_, length, is_outer) = row_header(row);
-        Some(&row[..ROW_HEADER_BYTES + if is_outer { size_of::<Address>() } else { length }])
+        Some(&row[..ROW_HEADER_BYTES + if is_outer { size_of::<u32>() } else { length }])
     }
 
     /// Puts a record in its place, which may be taken. The object of the one that was there stays.
@@ -404,7 +414,15 @@ impl Rows {
             return self.write(space, id, creation, length, image);
         }
         let outer = space.create_from([&[0; BIRTH_BYTES], image]);
-        self.write(space, id, creation, length | OUTER, &outer.0.to_ne_bytes());
+        self.write_outer(space, id, creation, length, outer);
+    }
+
+    /// Writes the row of a record that has an object.
+    fn write_outer(&mut self, space: &mut Space, id: u64, creation: u64, length: u32, at: Address) {
+        assert!(creation <= CREATION_MAX, "the creation {creation} is too high");
+        let (low, high) = at.parts();
+        let creation = u64::from(high) << CREATION_BITS | creation;
+        self.write(space, id, creation, length | OUTER, &low.to_ne_bytes());
     }
 
     /// Gives a record that has an object a new one: `new`, with bytes of the old image before some
@@ -434,7 +452,7 @@ impl Rows {
             unsafe { space.copy_bytes(from, to, place.len()) };
             (done, end) = (*offset, to.1 + place.len());
         }
-        self.write(space, id, creation, length as u32 | OUTER, &outer.0.to_ne_bytes());
+        self.write_outer(space, id, creation & CREATION_MAX, length as u32, outer);
     }
 
     /// Puts back a row that [`Rows::row`] gave. No change was committed since, so there is room.
@@ -674,7 +692,7 @@ impl Rows {
         let stored = self.get(space.segment(), id).expect("it was measured");
         let (creation, image) = (stored.creation, stored.image.to_vec());
         let outer = space.create_from([&[0; BIRTH_BYTES], &image]);
-        self.write(space, id, creation, image.len() as u32 | OUTER, &outer.0.to_ne_bytes());
+        self.write_outer(space, id, creation, image.len() as u32, outer);
     }
 
     /// The first record from `id` on. An empty place must never end the search.

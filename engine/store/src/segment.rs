@@ -1,7 +1,7 @@
 //! The memory of a region: one range of addresses, reserved at once, used from its start on. A
 //! region that outgrows it moves to a larger one: see `space`.
 //!
-//! Objects are named by their [`Address`], a `u32` in units of 16 bytes: half of a pointer, valid
+//! Objects are named by their [`Address`], a number of 40 bits in units of 16 bytes. It is valid
 //! wherever the segment is mapped, and never turned back from an integer into a pointer (base and
 //! offset keep the provenance).
 //!
@@ -14,10 +14,11 @@
 #![allow(unsafe_code)]
 
 use std::io;
+use std::mem::ManuallyDrop;
 use std::ptr::NonNull;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use quorate_forks::limits;
+use quorate_forks::{Thread, limits};
 use zerocopy::{FromBytes, Immutable, IntoBytes};
 
 use crate::mapping::{HUGE_BYTES, Mapping, refusal};
@@ -26,8 +27,29 @@ use crate::pages::Pages;
 /// The unit of addresses and sizes, bytes.
 pub(crate) const UNIT_BYTES: usize = 16;
 
-/// The largest segment, bytes: all that 32 bits of units can name.
-pub(crate) const SEGMENT_MAX_BYTES: u64 = (u32::MAX as u64) * UNIT_BYTES as u64;
+/// The largest segment, bytes: a quarter of what addresses can name.
+pub(crate) const SEGMENT_MAX_BYTES: u64 = 4 << 40;
+
+/// The address of unit 0. Tests raise it by `QUORATE_FIRST_ADDRESS`, in bytes, so that small
+/// segments have the addresses of large ones. An owner and its workers need the same value.
+#[inline(always)]
+fn first_address() -> u64 {
+    #[cfg(feature = "planted-bugs")]
+    {
+        static FIRST: std::sync::LazyLock<u64> = std::sync::LazyLock::new(|| {
+            let Ok(bytes) = std::env::var("QUORATE_FIRST_ADDRESS") else { return 0 };
+            let bytes: u64 = bytes.parse().expect("QUORATE_FIRST_ADDRESS is a number of bytes");
+            bytes.next_multiple_of(4096) / UNIT_BYTES as u64
+        });
+        *FIRST
+    }
+    #[cfg(not(feature = "planted-bugs"))]
+    0
+}
+
+/// Unmapping takes time in proportion to the memory, so from this size on a thread does it. Under
+/// a `ulimit` the memory must be free at once.
+const UNMAPPED_APART_BYTES: u64 = 4 << 30;
 
 /// How much the segments of this process can use together.
 static OPENED_BYTES: AtomicU64 = AtomicU64::new(0);
@@ -48,10 +70,42 @@ pub(crate) fn spare_beside(opened_bytes: u64) -> u64 {
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, FromBytes, IntoBytes, Immutable,
 )]
 #[repr(transparent)]
-pub(crate) struct Address(pub(crate) u32);
+pub(crate) struct Address(pub(crate) u64);
 
 impl Address {
     pub(crate) const NONE: Address = Address(0);
+
+    /// Objects store this many bits of an address.
+    pub(crate) const BITS: u32 = 40;
+
+    #[inline(always)]
+    pub(crate) fn of_unit(unit: u64) -> Address {
+        Address(unit + first_address())
+    }
+
+    /// Its distance from the start of the segment.
+    #[inline(always)]
+    pub(crate) fn unit(self) -> u64 {
+        self.0.wrapping_sub(first_address())
+    }
+
+    #[inline(always)]
+    fn offset(self) -> usize {
+        (self.unit() as usize).wrapping_mul(UNIT_BYTES)
+    }
+
+    /// The address of these low 32 bits and the bits above them.
+    #[inline(always)]
+    pub(crate) fn joined(low: u32, high: u8) -> Address {
+        Address(u64::from(high) << u32::BITS | u64::from(low))
+    }
+
+    /// The parts for [`Address::joined`].
+    #[inline(always)]
+    pub(crate) fn parts(self) -> (u32, u8) {
+        debug_assert!(self.0 >> Address::BITS == 0, "{self:?} is too high");
+        (self.0 as u32, (self.0 >> u32::BITS) as u8)
+    }
 
     pub(crate) fn is_none(self) -> bool {
         self == Address::NONE
@@ -68,13 +122,13 @@ pub(crate) trait Object: FromBytes + IntoBytes + Sized {
 #[derive(Debug)]
 pub(crate) struct Segment {
     base: NonNull<u8>,
-    units: u32,
+    units: u64,
     /// How much of it can be used.
     opened_bytes: AtomicU64,
     /// Its share of [`OPENED_BYTES`].
     counted_bytes: AtomicU64,
     /// Owns the memory behind `base`.
-    backing: Backing,
+    backing: ManuallyDrop<Backing>,
 }
 
 #[derive(Debug)]
@@ -82,6 +136,9 @@ enum Backing {
     Private(Pages),
     Shared(Mapping),
 }
+
+// SAFETY: it only owns addresses, which any thread may unmap.
+unsafe impl Send for Backing {}
 
 // SAFETY: the segment alone owns this memory. The contracts of its methods say when each part may
 // be read and written, and hold across threads: see `pins`.
@@ -94,20 +151,19 @@ impl Segment {
     /// before [`Segment::grow`].
     pub(crate) fn reserve(bytes: u64, is_shared: bool) -> io::Result<Segment> {
         let units = bytes.min(SEGMENT_MAX_BYTES) / UNIT_BYTES as u64;
-        let units = u32::try_from(units).expect("limited to what addresses can name");
         let bytes = units as usize * UNIT_BYTES;
         if is_shared {
             return Mapping::create_growing(bytes).map(Segment::of);
         }
         let pages = Pages::reserve(bytes).map_err(|error| refusal(bytes, error))?;
-        let (base, backing) = (pages.start(), Backing::Private(pages));
+        let (base, backing) = (pages.start(), ManuallyDrop::new(Backing::Private(pages)));
         Ok(Segment { base, units, opened_bytes: 0.into(), counted_bytes: 0.into(), backing })
     }
 
     /// A segment in shared memory, of this process or another.
     pub(crate) fn of(mapping: Mapping) -> Segment {
-        let units = u32::try_from(mapping.bytes() / UNIT_BYTES).unwrap_or(u32::MAX);
-        let (base, backing) = (mapping.start(), Backing::Shared(mapping));
+        let units = (mapping.bytes() / UNIT_BYTES) as u64;
+        let (base, backing) = (mapping.start(), ManuallyDrop::new(Backing::Shared(mapping)));
         Segment { base, units, opened_bytes: 0.into(), counted_bytes: 0.into(), backing }
     }
 
@@ -116,14 +172,14 @@ impl Segment {
     /// If the segment is private.
     #[inline]
     pub(crate) fn mapping(&self) -> &Mapping {
-        match &self.backing {
+        match &*self.backing {
             Backing::Shared(mapping) => mapping,
             Backing::Private(_) => panic!("a private segment cannot be shared"),
         }
     }
 
     pub(crate) fn is_shared(&self) -> bool {
-        matches!(self.backing, Backing::Shared(_))
+        matches!(*self.backing, Backing::Shared(_))
     }
 
     /// How much of it can be used.
@@ -133,12 +189,12 @@ impl Segment {
 
     /// Lets the first `wanted` units be used, and perhaps more, instead of the first `opened`.
     /// Gives how many it is now; none if the system does not promise the memory.
-    pub(crate) fn grow(&self, opened: u32, wanted: u32) -> Option<u32> {
+    pub(crate) fn grow(&self, opened: u64, wanted: u64) -> Option<u64> {
         let before = opened as usize * UNIT_BYTES;
         let spare = crate::loading::spare(spare_beside(before as u64)) as usize;
-        let open = |wanted: u32| {
+        let open = |wanted: u64| {
             let (wanted, most) = (wanted as usize * UNIT_BYTES, self.units as usize * UNIT_BYTES);
-            let opened = match &self.backing {
+            let opened = match &*self.backing {
                 Backing::Private(pages) => {
                     let end = pages.good_end(wanted).min(most);
                     pages.open(before, end, spare).map(|()| end)
@@ -148,7 +204,7 @@ impl Segment {
                     mapping.promise(before..end).and_then(|()| mapping.allow(end)).map(|()| end)
                 }
             };
-            opened.ok().map(|end| (end / UNIT_BYTES) as u32)
+            opened.ok().map(|end| (end / UNIT_BYTES) as u64)
         };
         // By an eighth, so that the system is seldom asked, unless the heap may need that memory.
         let is_near = |free_bytes: u64| free_bytes < before as u64 / 8 + 3 * spare as u64;
@@ -157,11 +213,11 @@ impl Segment {
         let ahead = if is_tight { 0 } else { opened / 8 };
         let ample = opened.saturating_add(ahead).clamp(wanted, self.units);
         let now = open(ample).or_else(|| open(wanted))?;
-        let now_bytes = u64::from(now) * UNIT_BYTES as u64;
+        let now_bytes = now * UNIT_BYTES as u64;
         let more = now_bytes - self.opened_bytes.swap(now_bytes, Ordering::Relaxed);
         self.counted_bytes.fetch_add(more, Ordering::Relaxed);
         OPENED_BYTES.fetch_add(more, Ordering::Relaxed);
-        self.close(Address(opened), now - opened);
+        self.close(Address::of_unit(opened), now - opened);
         Some(now)
     }
 
@@ -175,12 +231,12 @@ impl Segment {
     /// # Safety
     ///
     /// Nothing writes to either segment meanwhile, and nothing refers into this one.
-    pub(crate) unsafe fn copy_start_of(&self, other: &Segment, units: u32) {
+    pub(crate) unsafe fn copy_start_of(&self, other: &Segment, units: u64) {
         let bytes = (units as usize * UNIT_BYTES).min(other.opened_bytes() as usize);
         assert!(bytes as u64 <= self.opened_bytes(), "{bytes} bytes are not opened");
         // Free places are copied too.
         for segment in [self, other] {
-            segment.open(Address::NONE, units);
+            segment.open(Address::of_unit(0), units);
         }
         // SAFETY: two segments never overlap, and both are opened that far.
         unsafe { self.base.copy_from_nonoverlapping(other.base, bytes) };
@@ -189,7 +245,7 @@ impl Segment {
     /// Asks the system for the memory of these opened bytes now. No byte changes.
     pub(crate) fn populate(&self, bytes: std::ops::Range<usize>) {
         assert!(bytes.end as u64 <= self.opened_bytes(), "{bytes:?} are not opened");
-        if let Backing::Shared(mapping) = &self.backing {
+        if let Backing::Shared(mapping) = &*self.backing {
             mapping.make_huge(bytes.start.max(HUGE_BYTES)..bytes.end);
         }
         #[cfg(all(target_os = "linux", not(miri)))]
@@ -224,7 +280,7 @@ impl Segment {
         // The system would round a length up, into the bytes of a neighbour.
         let is_whole = |page: usize| (bytes.start | bytes.end).is_multiple_of(page);
         assert!(self.released_page_bytes().is_some_and(is_whole), "{bytes:?} are no pages");
-        match &self.backing {
+        match &*self.backing {
             // SAFETY: whole pages to which nothing refers, says the caller.
             Backing::Private(pages) => unsafe { pages.release(bytes) },
             // SAFETY: as above. The versions that workers pin count as old versions too.
@@ -233,33 +289,33 @@ impl Segment {
     }
 
     /// See [`Pages::allow_huge`].
-    pub(crate) fn allow_huge_pages(&self, is_allowed: bool, units: u32) {
-        if let Backing::Private(pages) = &self.backing {
+    pub(crate) fn allow_huge_pages(&self, is_allowed: bool, units: u64) {
+        if let Backing::Private(pages) = &*self.backing {
             pages.allow_huge(is_allowed, units as usize * UNIT_BYTES);
         }
     }
 
     /// From now on there is an object at `at`.
-    pub(crate) fn open(&self, at: Address, units: u32) {
+    pub(crate) fn open(&self, at: Address, units: u64) {
         self.mark(at, units, true);
     }
 
     /// From now on these bytes must not be touched.
-    pub(crate) fn close(&self, at: Address, units: u32) {
+    pub(crate) fn close(&self, at: Address, units: u64) {
         self.mark(at, units, false);
     }
 
     #[cfg(not(asan))]
     #[inline]
-    fn mark(&self, _: Address, _: u32, _: bool) {}
+    fn mark(&self, _: Address, _: u64, _: bool) {}
 
     #[cfg(asan)]
-    fn mark(&self, at: Address, units: u32, is_open: bool) {
+    fn mark(&self, at: Address, units: u64, is_open: bool) {
         unsafe extern "C" {
             fn __asan_poison_memory_region(start: *const u8, bytes: usize);
             fn __asan_unpoison_memory_region(start: *const u8, bytes: usize);
         }
-        let start = self.base.as_ptr().wrapping_add(at.0 as usize * UNIT_BYTES);
+        let start = self.base.as_ptr().wrapping_add(at.offset());
         let mark =
             if is_open { __asan_unpoison_memory_region } else { __asan_poison_memory_region };
         // SAFETY: this changes only the sanitizer's records of our own memory, not the memory.
@@ -269,21 +325,21 @@ impl Segment {
     #[inline(always)]
     fn show_loom(&self, _at: Address, _offset: usize, _length: usize, _is_write: bool) {
         #[cfg(loom)]
-        crate::shadow::access(_at.0 as usize * UNIT_BYTES + _offset, _length, _is_write);
+        crate::shadow::access(_at.offset() + _offset, _length, _is_write);
     }
 
     /// Its size, in units.
-    pub(crate) fn units(&self) -> u32 {
+    pub(crate) fn units(&self) -> u64 {
         self.units
     }
 
     #[inline]
     pub(crate) fn at(&self, at: Address, bytes: usize) -> *mut u8 {
         debug_assert!(!at.is_none(), "the address of no object");
-        let rest = (self.units as usize * UNIT_BYTES).checked_sub(at.0 as usize * UNIT_BYTES);
+        let rest = (self.units as usize * UNIT_BYTES).checked_sub(at.offset());
         debug_assert!(rest.is_some_and(|rest| bytes <= rest), "{bytes} bytes at {at:?}");
         // SAFETY: addresses come from the slab, which gives out none beyond the end.
-        unsafe { self.base.as_ptr().add(at.0 as usize * UNIT_BYTES) }
+        unsafe { self.base.as_ptr().add(at.offset()) }
     }
 
     /// The object at `at`.
@@ -356,7 +412,7 @@ impl Segment {
         #[cfg(all(target_arch = "x86_64", not(miri)))]
         {
             use std::arch::x86_64::{_MM_HINT_T0, _mm_prefetch};
-            let line = self.base.as_ptr().wrapping_add(at.0 as usize * UNIT_BYTES + offset);
+            let line = self.base.as_ptr().wrapping_add(at.offset()).wrapping_add(offset);
             // SAFETY: a hint; it touches nothing, and never faults.
             unsafe { _mm_prefetch::<_MM_HINT_T0>(line.cast()) };
         }
@@ -369,6 +425,12 @@ impl Drop for Segment {
     fn drop(&mut self) {
         self.stop_counting();
         // The next owner of these addresses may touch them.
-        self.open(Address::NONE, self.units);
+        self.open(Address::of_unit(0), self.opened_bytes() / UNIT_BYTES as u64);
+        // SAFETY: nothing uses the field after this.
+        let backing = unsafe { ManuallyDrop::take(&mut self.backing) };
+        if self.opened_bytes() >= UNMAPPED_APART_BYTES && limits::limit_bytes().is_none() {
+            // If there is no thread, the closure is dropped here.
+            let _ = Thread::named("quorate-unmap").spawn(move || drop(backing));
+        }
     }
 }

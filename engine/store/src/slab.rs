@@ -25,6 +25,7 @@
 
 mod pool;
 mod trim;
+mod zone;
 
 use crate::segment::{Address, UNIT_BYTES};
 use pool::Pool;
@@ -32,7 +33,7 @@ pub(crate) use trim::Effort;
 use trim::Trim;
 
 /// The first units stay empty: address 0 is no object, and the next ones start a cache line.
-const FIRST: u32 = 4;
+const FIRST: u64 = 4;
 
 /// A line of the cache, in units.
 const LINE: u32 = 4;
@@ -69,7 +70,7 @@ const CLASSES: usize = (SMALL + (32 - SMALL_POWER) * 8) as usize;
 /// See the module.
 #[derive(Debug)]
 pub(crate) struct Slab {
-    stacks: Vec<Vec<u32>>,
+    stacks: Vec<Vec<u64>>,
     stacked_units: u64,
     /// The class whose stack is drained next.
     drained_class: usize,
@@ -83,12 +84,12 @@ pub(crate) struct Slab {
     pool: Pool,
     used_units: u64,
     /// Fresh memory: all behind the objects that is opened, or later a range from the pool.
-    next: u32,
-    end: u32,
+    next: u64,
+    end: u64,
     /// The number of usable units of the segment.
-    opened: u32,
+    opened: u64,
     /// The farthest that was ever given out. A move to another segment copies no more.
-    touched: u32,
+    touched: u64,
     /// A promise has failed since memory was last opened. Only fresh memory can be promised, so
     /// any free place comes before it.
     is_short: bool,
@@ -129,14 +130,14 @@ pub(crate) fn taken_by(units: u32) -> u32 {
 
 /// The first unit from `start` on at which an object of this size should begin.
 #[inline]
-fn aligned(start: u32, units: u32) -> Option<u32> {
+fn aligned(start: u64, units: u32) -> u64 {
     let is_aligned = units >= ALIGNED && units.is_multiple_of(LINE);
-    start.checked_next_multiple_of(if is_aligned { LINE } else { 1 })
+    start.next_multiple_of(if is_aligned { LINE.into() } else { 1 })
 }
 
 impl Slab {
     /// A slab for a segment of this number of units, none of which can be used yet.
-    pub(crate) fn new(units: u32) -> Slab {
+    pub(crate) fn new(units: u64) -> Slab {
         Slab {
             stacks: vec![Vec::new(); CLASSES],
             stacked_units: 0,
@@ -171,7 +172,7 @@ impl Slab {
 
     /// Units that were in an object at some time: about the most that the system ever gave.
     #[inline]
-    pub(crate) fn touched_units(&self) -> u32 {
+    pub(crate) fn touched_units(&self) -> u64 {
         self.touched
     }
 
@@ -184,18 +185,18 @@ impl Slab {
     /// Units that have memory, with an object or not.
     #[inline]
     pub(crate) fn resident_units(&self) -> u64 {
-        u64::from(self.touched) - self.released_units()
+        self.touched - self.released_units()
     }
 
     /// The memory of its own lists.
     pub(crate) fn own_bytes(&self) -> u64 {
         let places: usize = self.stacks.iter().map(Vec::capacity).sum();
-        (places * size_of::<u32>() + self.pool.own_bytes()) as u64
+        (places * size_of::<u64>() + self.pool.own_bytes()) as u64
     }
 
     /// Free units that are known to take objects of any size.
     pub(crate) fn joined_units(&mut self) -> u64 {
-        u64::from(self.pool.longest()) + u64::from(self.fresh_units())
+        u64::from(self.pool.longest()) + self.fresh_units()
     }
 
     /// Joins all free places with their neighbours, for [`Slab::joined_units`].
@@ -213,32 +214,32 @@ impl Slab {
 
     /// Units that can be cut without a search.
     #[inline]
-    pub(crate) fn fresh_units(&self) -> u32 {
+    pub(crate) fn fresh_units(&self) -> u64 {
         self.end - self.next
     }
 
     /// How many units of the segment can be used.
-    pub(crate) fn opened_units(&self) -> u32 {
+    pub(crate) fn opened_units(&self) -> u64 {
         self.opened
     }
 
     /// How many of `all` should be, so that there is room for `units`; none if it is there, or
     /// cannot be.
-    pub(crate) fn wants_opened(&self, units: u64, all: u32) -> Option<u32> {
+    pub(crate) fn wants_opened(&self, units: u64, all: u64) -> Option<u64> {
         let fresh = self.end - self.next;
-        if u64::from(fresh) >= units || self.opened == all {
+        if fresh >= units || self.opened == all {
             return None;
         }
         let start = if self.end == self.opened { self.next } else { self.opened };
-        let wanted = u64::from(start).saturating_add(units);
+        let wanted = start.saturating_add(units);
         // If there are too few behind the others, free places may make up for it.
-        let free = self.free_units() + u64::from(fresh) + u64::from(all - self.opened);
-        let can_be = wanted <= u64::from(all) || free >= units;
-        can_be.then(|| u32::try_from(wanted).unwrap_or(all).min(all))
+        let free = self.free_units() + fresh + (all - self.opened);
+        let can_be = wanted <= all || free >= units;
+        can_be.then_some(wanted.min(all))
     }
 
     /// From now on this number of units of the segment can be used.
-    pub(crate) fn open(&mut self, units: u32) {
+    pub(crate) fn open(&mut self, units: u64) {
         assert!(units >= self.opened, "{units} units, and there were {}", self.opened);
         if self.end != self.opened {
             self.put_free(self.next, self.end - self.next);
@@ -248,6 +249,12 @@ impl Slab {
         self.is_short = false;
     }
 
+    /// Leaves the first `units` of an empty slab unused.
+    #[cfg(test)]
+    pub(crate) fn skip(&mut self, units: u64) {
+        (self.next, self.end, self.opened) = (units, units, units);
+    }
+
     /// A place for an object of `units`; if `ensure` promised it, there is one.
     #[inline(always)]
     pub(crate) fn take(&mut self, units: u32) -> Option<Address> {
@@ -255,8 +262,8 @@ impl Slab {
         let at = match self.stacks[class].pop() {
             Some(at) => {
                 self.stacked_units -= u64::from(units);
-                self.touch(at + units);
-                Address(at)
+                self.touch(at + u64::from(units));
+                Address::of_unit(at)
             }
             None => self.cut(units)?,
         };
@@ -277,9 +284,9 @@ impl Slab {
         assert!(units <= SMALL, "objects of {units} units do not fill their places");
         let all = units * count;
         let start = if let Some(start) = self.find_in_pool(all) {
-            self.pool.remove(start..start + all);
-            self.touch(start + all);
-            Address(start)
+            self.pool.remove(start..start + u64::from(all));
+            self.touch(start + u64::from(all));
+            Address::of_unit(start)
         } else if self.is_short
             || !self.is_copying && self.free_units() > FEW_UNITS + self.used_units / 16
         {
@@ -331,14 +338,15 @@ impl Slab {
         let units = u64::from(STRETCH_UNITS);
         self.used_units > 32 * units
             && !self.is_short
-            && u64::from(self.fresh_units()) > self.promised_units + 2 * units
+            && self.fresh_units() > self.promised_units + 2 * units
     }
 
     /// Divides a stretch of fresh memory into places of this size, and takes the first.
     #[cold]
     fn cut_stretch(&mut self, units: u32) -> Option<Address> {
         let start = self.cut_fresh(STRETCH_UNITS)?;
-        let others = (1..STRETCH_UNITS / units).rev().map(|number| start.0 + number * units);
+        let others =
+            (1..STRETCH_UNITS / units).rev().map(|number| start.unit() + u64::from(number * units));
         self.stacks[class_of(units)].extend(others);
         self.stacked_units += u64::from(STRETCH_UNITS - units);
         self.note_cut(units, STRETCH_UNITS);
@@ -355,18 +363,18 @@ impl Slab {
 
     #[inline]
     fn cut_fresh(&mut self, units: u32) -> Option<Address> {
-        let start = aligned(self.next, units)?;
-        let end = start.checked_add(units).filter(|end| *end <= self.end)?;
+        let start = aligned(self.next, units);
+        let end = Some(start + u64::from(units)).filter(|end| *end <= self.end)?;
         self.put_free(self.next, start - self.next);
         self.next = end;
         self.touch(end);
-        Some(Address(start))
+        Some(Address::of_unit(start))
     }
 
     /// The lowest place in the pool, unless it would cut fresh memory off from the rest of its run.
     /// A change must fit into the memory that its trial has left, also with its large objects.
-    fn find_in_pool(&mut self, units: u32) -> Option<u32> {
-        let has_fresh = u64::from(self.fresh_units()) >= u64::from(units) + u64::from(LINE);
+    fn find_in_pool(&mut self, units: u32) -> Option<u64> {
+        let has_fresh = self.fresh_units() >= u64::from(units) + u64::from(LINE);
         let is_choosy = self.is_copying && has_fresh && !self.is_short;
         let units = if is_choosy { units.max(STRETCH_UNITS) } else { units };
         self.pool.find(units).filter(|start| *start != self.end || !has_fresh)
@@ -375,19 +383,19 @@ impl Slab {
     /// Moves places for objects of this size from the pool to their empty stack, and takes the
     /// first, which is at `from`.
     #[inline(never)]
-    fn refill(&mut self, mut from: u32, units: u32) -> Option<Address> {
-        let end = from.saturating_add(units + LINE + 4 * REFILL_UNITS);
-        let mut wanted = (REFILL_UNITS / units).max(1);
-        let stack = &mut self.stacks[class_of(units)];
+    fn refill(&mut self, mut from: u64, units: u32) -> Option<Address> {
+        let end = from + u64::from(units) + u64::from(LINE + 4 * REFILL_UNITS);
+        let mut wanted = u64::from((REFILL_UNITS / units).max(1));
+        let (stack, each) = (&mut self.stacks[class_of(units)], u64::from(units));
         while wanted > 0
             && let Some(run) = self.pool.run_in(from..end)
         {
-            let fits = |start: &u32| u64::from(*start) + u64::from(units) <= u64::from(run.end);
-            let start = aligned(run.start, units).filter(fits).unwrap_or(run.start);
-            let count = wanted.min((run.end - start) / units);
-            self.pool.remove(start..start + count * units);
-            stack.extend((0..count).map(|number| start + number * units));
-            self.stacked_units += u64::from(count * units);
+            let start = Some(aligned(run.start, units)).filter(|start| start + each <= run.end);
+            let start = start.unwrap_or(run.start);
+            let count = wanted.min((run.end - start) / each);
+            self.pool.remove(start..start + count * each);
+            stack.extend((0..count).map(|number| start + number * each));
+            self.stacked_units += count * each;
             wanted -= count;
             from = run.end;
         }
@@ -395,13 +403,13 @@ impl Slab {
         self.cut_units += stack.len() as u64 * u64::from(units);
         let at = stack.pop().expect("the pool has found a place");
         self.stacked_units -= u64::from(units);
-        self.touch(at + units);
-        Some(Address(at))
+        self.touch(at + each);
+        Some(Address::of_unit(at))
     }
 
     /// A free place may never have been used: the rest of fresh memory becomes free places too.
     #[inline]
-    fn touch(&mut self, end: u32) {
+    fn touch(&mut self, end: u64) {
         self.touched = self.touched.max(end);
     }
 
@@ -416,7 +424,7 @@ impl Slab {
         let mut all_units = 0;
         for (at, units) in objects {
             all_units += u64::from(taken_by(units));
-            self.stacks[class_of(units)].push(at.0);
+            self.stacks[class_of(units)].push(at.unit());
         }
         self.used_units -= all_units;
         self.stacked_units += all_units;
@@ -434,7 +442,7 @@ impl Slab {
     /// Whole lines and classes round sizes up: pass twice the sum of the sizes.
     #[inline]
     pub(crate) fn ensure(&mut self, units: u64) -> bool {
-        let has_room = u64::from(self.fresh_units()) >= units || self.make_room(units);
+        let has_room = self.fresh_units() >= units || self.make_room(units);
         self.is_short |= !has_room;
         self.promised_units = if has_room { units } else { 0 };
         self.drawn_units = 0;
@@ -443,7 +451,7 @@ impl Slab {
 
     /// While memory is short, makes the longest free range the fresh memory, unless that is ample.
     pub(crate) fn gather_fresh(&mut self) {
-        if !self.is_short || u64::from(self.fresh_units()) >= MIB_UNITS {
+        if !self.is_short || self.fresh_units() >= MIB_UNITS {
             return;
         }
         self.drain(usize::MAX);
@@ -458,9 +466,9 @@ impl Slab {
     #[cold]
     fn make_room(&mut self, units: u64) -> bool {
         /// Enough for many promises.
-        const MORE_UNITS: u32 = 4 * MIB_UNITS as u32;
+        const MORE_UNITS: u64 = 4 * MIB_UNITS;
         let fresh = self.next..self.end;
-        let all = self.free_units() + fresh.len() as u64;
+        let all = self.free_units() + self.fresh_units();
         let Some(units) = u32::try_from(units).ok().filter(|_| units <= all) else { return false };
         if self.pool.longest() < units {
             self.drain(usize::MAX);
@@ -471,7 +479,7 @@ impl Slab {
         let found = self
             .pool
             .find(units)
-            .and_then(|start| self.pool.run_in(start..(start + units).saturating_add(MORE_UNITS)));
+            .and_then(|start| self.pool.run_in(start..start + u64::from(units) + MORE_UNITS));
         let has_room = found.is_some();
         let fresh = found.unwrap_or(fresh);
         self.next = fresh.start;
@@ -502,7 +510,7 @@ impl Slab {
                 continue;
             };
             let units = units_of(self.drained_class);
-            if !self.pool.add(at..at + units) {
+            if !self.pool.add(at..at + u64::from(units)) {
                 break;
             }
             stack.pop();
@@ -513,13 +521,16 @@ impl Slab {
     }
 
     /// Divides an unused range into free places, the largest first.
-    fn put_free(&mut self, mut start: u32, mut units: u32) {
+    fn put_free(&mut self, mut start: u64, mut units: u64) {
+        /// Longer places would be of no use, and take long to join.
+        const LONGEST_UNITS: u64 = 1 << 26;
         while units > 0 {
-            let fitting = class_of(units);
-            let class = if units_of(fitting) > units { fitting - 1 } else { fitting };
-            let taken = units_of(class);
+            let most = units.min(LONGEST_UNITS) as u32;
+            let fitting = class_of(most);
+            let class = if units_of(fitting) > most { fitting - 1 } else { fitting };
+            let taken = u64::from(units_of(class));
             self.stacks[class].push(start);
-            self.stacked_units += u64::from(taken);
+            self.stacked_units += taken;
             (start, units) = (start + taken, units - taken);
         }
     }
@@ -543,7 +554,7 @@ mod tests {
         slab.give(large, 768);
         // The large place becomes fresh memory, and the last 112 units go to the pool.
         assert!(slab.ensure(600));
-        assert_eq!(slab.take(100), Some(Address(788)));
+        assert_eq!(slab.take(100), Some(Address::of_unit(788)));
         assert_eq!(slab.touched_units(), 888);
     }
 
@@ -552,7 +563,7 @@ mod tests {
     #[cfg_attr(miri, ignore = "too many objects")]
     fn objects_that_grow_take_little_more_than_their_size() {
         const COUNT: usize = 10_000;
-        const ALL: u32 = 1 << 28;
+        const ALL: u64 = 1 << 28;
         let mut slab = Slab::new(ALL);
         slab.open(ALL);
         let mut objects = vec![None; COUNT];
@@ -563,7 +574,7 @@ mod tests {
                 slab.give_all(objects[at].replace(new));
             }
         }
-        let (touched, used) = (u64::from(slab.touched_units()), slab.used_units());
+        let (touched, used) = (slab.touched_units(), slab.used_units());
         assert!(touched < used + used / 2, "{touched} units for {used}");
     }
 
@@ -581,14 +592,14 @@ mod tests {
         /// Objects never overlap, and the promised memory can be taken.
         #[test]
         fn each_unit_is_in_one_place(steps in prop::collection::vec((0..4u8, 1..300u32), 1..400)) {
-            const UNITS: u32 = 6000;
+            const UNITS: u64 = 6000;
             let mut slab = Slab::new(UNITS);
-            let mut objects: BTreeMap<u32, u32> = BTreeMap::new();
+            let mut objects: BTreeMap<u64, u32> = BTreeMap::new();
             for (what, units) in steps {
                 if what == 0 {
-                    let at = objects.range(units * 20..).next().map(|(at, _)| *at);
+                    let at = objects.range(u64::from(units) * 20..).next().map(|(at, _)| *at);
                     if let Some(at) = at {
-                        slab.give(Address(at), objects.remove(&at).unwrap());
+                        slab.give(Address::of_unit(at), objects.remove(&at).unwrap());
                     }
                     continue;
                 }
@@ -601,21 +612,21 @@ mod tests {
                     prop_assert!(used > 0 || what == 1, "an empty slab has room");
                     continue;
                 }
-                let at = slab.take(units).unwrap().0;
-                let end = at + taken_by(units);
+                let at = slab.take(units).unwrap().unit();
+                let end = at + u64::from(taken_by(units));
                 prop_assert!(at >= FIRST && end <= slab.opened_units());
                 let before = objects.range(..end).next_back();
-                prop_assert!(before.is_none_or(|(at2, units)| at2 + taken_by(*units) <= at));
+                prop_assert!(before.is_none_or(|(at2, units)| at2 + u64::from(taken_by(*units)) <= at));
                 objects.insert(at, units);
             }
             let used: u64 = objects.values().map(|units| u64::from(taken_by(*units))).sum();
             prop_assert_eq!(slab.used_units(), used);
             // With everything back there is one place again.
             for (at, units) in objects {
-                slab.give(Address(at), units);
+                slab.give(Address::of_unit(at), units);
             }
             slab.open(UNITS);
-            prop_assert!(slab.ensure((UNITS - FIRST).into()));
+            prop_assert!(slab.ensure(UNITS - FIRST));
             prop_assert_eq!((slab.next, slab.end), (FIRST, UNITS));
         }
     }

@@ -84,14 +84,14 @@ struct Dead {
 pub(crate) struct Space {
     segment: Arc<Segment>,
     /// The size of the largest segment that it may move to.
-    most_units: u32,
+    most_units: u64,
     /// The most live bytes that [`Space::room_bytes`] has seen.
     most_live_bytes: u64,
     /// The version in which it moved last.
     moved_in: Option<u64>,
     slab: Slab,
     /// In shared memory, objects that end beyond this unit need more huge pages first.
-    huge_units: u32,
+    huge_units: u64,
     /// The version that is being made.
     version: u64,
     /// No snapshot before this version can see the space.
@@ -169,12 +169,12 @@ impl Space {
         let units = units_for(bytes);
         let unopened_units = self.segment.units() - self.slab.opened_units();
         units <= CHEAP_UNITS.max(self.slab.used_units() / 8)
-            || units <= unopened_units.into() && !counts_promises()
+            || units <= unopened_units && !counts_promises()
     }
 
     #[inline(always)]
     fn ensure_units(&mut self, units: u64) -> bool {
-        if u64::from(self.slab.fresh_units()) < units {
+        if self.slab.fresh_units() < units {
             self.open_for(units);
         }
         self.slab.ensure(units)
@@ -183,7 +183,7 @@ impl Space {
     /// True if [`Space::ensure`] has this much without opening or joining anything.
     #[inline]
     pub(crate) fn has_fresh(&self, bytes: u64) -> bool {
-        u64::from(self.slab.fresh_units()) >= units_for(bytes)
+        self.slab.fresh_units() >= units_for(bytes)
     }
 
     /// Everything there is now is seen by `version - 1` and changes only above the mark.
@@ -279,10 +279,11 @@ impl Space {
         if let Some(attempt) = &mut self.attempt {
             attempt.note_taken(at, units, count);
         }
-        let units = units * count;
-        debug_assert!(at.0 + units <= self.slab.touched_units(), "a move would lose this object");
-        if at.0 + units > self.huge_units {
-            self.add_huge_pages(at.0 + units);
+        let units = u64::from(units * count);
+        let end = at.unit() + units;
+        debug_assert!(end <= self.slab.touched_units(), "a move would lose this object");
+        if end > self.huge_units {
+            self.add_huge_pages(end);
         }
         self.segment.open(at, units);
     }
@@ -559,7 +560,7 @@ impl Space {
             used_bytes: bytes(self.slab.used_units()),
             retired_bytes: bytes(self.retired_units),
             dropped_bytes: 0,
-            touched_bytes: bytes(self.slab.touched_units().into()),
+            touched_bytes: bytes(self.slab.touched_units()),
         }
     }
 }
@@ -571,7 +572,7 @@ fn poison(segment: &Segment, at: Address, units: u32) {
         // SAFETY: nothing refers to the object, and it is that long.
         unsafe { segment.bytes_mut(at, 0, units as usize * UNIT_BYTES) }.fill(POISON);
     }
-    segment.close(at, units);
+    segment.close(at, units.into());
 }
 
 /// The byte that fills freed memory when debug assertions are on, so that a wrong read shows.

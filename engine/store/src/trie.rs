@@ -60,7 +60,9 @@ struct Inner {
     /// A bit for each way that leads to a bucket; the others lead to inner nodes.
     buckets: u32,
     reserved: u32,
-    ways: [u32; WAYS],
+    /// The addresses in two parts, since whole words would nearly double the node.
+    highs: [u8; WAYS],
+    lows: [u32; WAYS],
 }
 
 #[derive(FromBytes, IntoBytes)]
@@ -164,7 +166,17 @@ fn mask(ways: &std::ops::Range<usize>) -> u32 {
 impl Inner {
     /// All ways lead to one bucket.
     fn all(bucket: Address) -> Inner {
-        Inner { birth: 0, buckets: u32::MAX, reserved: 0, ways: [bucket.0; WAYS] }
+        let (low, high) = bucket.parts();
+        Inner { birth: 0, buckets: u32::MAX, reserved: 0, highs: [high; WAYS], lows: [low; WAYS] }
+    }
+
+    #[inline]
+    fn below(&self, way: usize) -> Address {
+        Address::joined(self.lows[way], self.highs[way])
+    }
+
+    fn set_below(&mut self, way: usize, to: Address) {
+        (self.lows[way], self.highs[way]) = to.parts();
     }
 
     fn is_bucket(&self, way: usize) -> bool {
@@ -173,7 +185,9 @@ impl Inner {
 
     fn lead(&mut self, ways: std::ops::Range<usize>, to: Address) {
         self.buckets |= mask(&ways);
-        self.ways[ways].fill(to.0);
+        let (low, high) = to.parts();
+        self.lows[ways.clone()].fill(low);
+        self.highs[ways].fill(high);
     }
 }
 
@@ -328,12 +342,13 @@ impl Iterator for Candidates<'_> {
 
 /// Retires an inner node of a dropped trie with its buckets; the inner nodes below become pieces.
 pub(crate) fn take_apart(space: &mut Space, at: Address, pieces: &mut Vec<Piece>) {
-    let Inner { buckets, ways, .. } = *inner(space.segment(), at);
+    let node = inner(space.segment(), at);
+    let (buckets, ways) = (node.buckets, std::array::from_fn::<_, WAYS, _>(|way| node.below(way)));
     for (way, below) in ways.iter().enumerate() {
         if buckets >> way & 1 == 0 {
-            pieces.push(Piece::TrieNode(Address(*below)));
+            pieces.push(Piece::TrieNode(*below));
         } else if way == 0 || ways[way - 1] != *below {
-            space.retire(Address(*below), Bucket::UNITS);
+            space.retire(*below, Bucket::UNITS);
         }
     }
     space.retire(at, Inner::UNITS);
@@ -402,7 +417,7 @@ impl Trie {
         let mut level = 0;
         loop {
             let (node, way) = (inner(segment, at), way_of(hash, level));
-            at = Address(node.ways[way]);
+            at = node.below(way);
             if node.is_bucket(way) {
                 return Some(at);
             }
@@ -471,7 +486,7 @@ impl Trie {
                 let below = space.create(&below);
                 self.nodes += 1;
                 let above = edit_inner(space, node);
-                above.ways[way] = below.0;
+                above.set_below(way, below);
                 above.buckets &= !(1 << way);
                 (node, level) = (below, level + 1);
             } else {
@@ -520,7 +535,7 @@ impl Trie {
             nodes[level as usize] = node;
             let way = way_of(hash, level);
             let above = inner(space.segment(), node);
-            let below = Address(above.ways[way]);
+            let below = above.below(way);
             if above.is_bucket(way) {
                 // SAFETY: see `bucket`.
                 let owned = unsafe { space.own::<Bucket>(below) };
@@ -532,7 +547,7 @@ impl Trie {
             }
             // SAFETY: see `inner`.
             let owned = unsafe { space.own::<Inner>(below) };
-            edit_inner(space, node).ways[way] = owned.0;
+            edit_inner(space, node).set_below(way, owned);
             (node, level) = (owned, level + 1);
         }
     }
@@ -578,7 +593,7 @@ fn join(space: &mut Space, node: Address, way: usize, at: Address) -> u32 {
         let ways = group(way, depth);
         let other_way = ways.start ^ ways.len();
         let above = inner(space.segment(), node);
-        let other = Address(above.ways[other_way]);
+        let other = above.below(other_way);
         if !above.is_bucket(other_way) {
             return spared;
         }

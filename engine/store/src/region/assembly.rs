@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::mem::take;
 
 use super::{Aside, Index, Region, Table, indexes_in};
-use crate::rubble::{self, Cause, Values};
+use crate::rubble::{self, Cause};
 use crate::space::Space;
 use crate::tracked::Tracked;
 
@@ -181,7 +181,7 @@ fn unused(
     for (number, table) in tables.iter().enumerate() {
         if !is_used(number, Part::Places) {
             let bytes = table.free_count * size_of::<u32>() as u64;
-            parts.push((Vec::from_iter(table.free.piece(Values::Numbers)), bytes));
+            parts.push((Vec::from_iter(table.free.piece()), bytes));
         }
         if !is_used(number, Part::Records) {
             let mut pieces = Vec::new();

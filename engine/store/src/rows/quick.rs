@@ -115,7 +115,7 @@ impl Rows {
     #[inline(always)]
     pub(crate) fn get_to_change<'s>(&self, segment: &'s Segment, id: u64) -> Option<Stored<'s>> {
         /// The lines of a node of the page table, wherever it starts.
-        const NODE_LINES: usize = 5;
+        const NODE_LINES: usize = 9;
         /// Prefetching a few lines too many costs less than counting them.
         const LINES_AT_ONCE: usize = 4;
         let node = self.node_of(segment, id);

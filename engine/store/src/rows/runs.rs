@@ -49,7 +49,7 @@ impl Runs {
     pub(super) fn guess(&self, segment: &Segment, number: u64) -> Address {
         match self.starts.get(segment, number / u64::from(RUN_PAGES)) {
             0 => Address::NONE,
-            start => Address(start + number as u32 % RUN_PAGES * self.page_units),
+            start => Address(start + number % u64::from(RUN_PAGES) * u64::from(self.page_units)),
         }
     }
 
@@ -78,7 +78,8 @@ impl Runs {
         }
         assert_eq!(head.units(), self.page_units, "regular pages have one size");
         let is_last = self.end.is_multiple_of(RUN_PAGES);
-        self.next = if is_last { Address::NONE } else { Address(page.0 + self.page_units) };
+        self.next =
+            if is_last { Address::NONE } else { Address(page.0 + u64::from(self.page_units)) };
         space.create_in_run(page);
         page
     }
@@ -102,7 +103,7 @@ impl Runs {
             return;
         }
         for unused in 0..RUN_PAGES - self.end % RUN_PAGES {
-            let page = Address(next.0 + unused * self.page_units);
+            let page = Address(next.0 + u64::from(unused * self.page_units));
             space.create_in_run(page);
             space.retire(page, self.page_units);
         }

@@ -31,7 +31,7 @@ enum Stage {
     Asked,
     Draining,
     Releasing {
-        page: u32,
+        page: u64,
     },
 }
 
@@ -89,8 +89,8 @@ impl Slab {
         }
         let Stage::Releasing { page } = self.trim.stage else { return };
         let page_units = (page_bytes / UNIT_BYTES) as u32;
-        let pages = self.touched / page_units;
-        let end = (page as usize).saturating_add(effort.pages).min(pages as usize) as u32;
+        let pages = self.touched / u64::from(page_units);
+        let end = page.saturating_add(effort.pages as u64).min(pages);
         let before = self.pool.released_units();
         self.pool.release(page..end, page_units, |units| {
             release(units.start as usize * UNIT_BYTES..units.end as usize * UNIT_BYTES)
@@ -117,17 +117,17 @@ mod tests {
     use crate::slab::taken_by;
 
     const PAGE_BYTES: usize = 4096;
-    const ALL: u32 = (256 * MIB_UNITS) as u32;
+    const ALL: u64 = 256 * MIB_UNITS;
     const SHORT: Effort = Effort { places: 500, pages: 500 };
     const WHOLE: Effort = Effort { places: usize::MAX, pages: usize::MAX };
 
-    fn take(slab: &mut Slab, objects: &mut BTreeMap<u32, u32>, units: u32) {
+    fn take(slab: &mut Slab, objects: &mut BTreeMap<u64, u32>, units: u32) {
         assert!(slab.ensure(2 * u64::from(units)));
-        objects.insert(slab.take(units).unwrap().0, units);
+        objects.insert(slab.take(units).unwrap().unit(), units);
     }
 
     /// About 137 MiB of objects.
-    fn filled() -> (Slab, BTreeMap<u32, u32>) {
+    fn filled() -> (Slab, BTreeMap<u64, u32>) {
         let (mut slab, mut objects) = (Slab::new(ALL), BTreeMap::new());
         slab.open(ALL);
         (0..90_000).for_each(|_| take(&mut slab, &mut objects, 100));
@@ -139,13 +139,13 @@ mod tests {
     fn only_pages_without_objects_are_released_while_small_changes_go_on() {
         let (mut slab, mut objects) = filled();
         let gone = objects.extract_if(.., |at, _| at / 100 % 1000 != 0);
-        slab.give_all(gone.map(|(at, units)| (Address(at), units)));
+        slab.give_all(gone.map(|(at, units)| (Address::of_unit(at), units)));
         let (mut released, mut steps) = (0, 0);
         while slab.begin_trim_if_due(false) {
             slab.trim(PAGE_BYTES, SHORT, |bytes| {
                 assert!(bytes.start % PAGE_BYTES == 0 && bytes.end % PAGE_BYTES == 0);
-                let before = objects.range(..(bytes.end / UNIT_BYTES) as u32).next_back();
-                let end = before.map_or(0, |(at, units)| at + taken_by(*units));
+                let before = objects.range(..(bytes.end / UNIT_BYTES) as u64).next_back();
+                let end = before.map_or(0, |(at, units)| at + u64::from(taken_by(*units)));
                 assert!(end as usize * UNIT_BYTES <= bytes.start, "{bytes:?} has an object");
                 released += bytes.len();
                 true
@@ -166,10 +166,10 @@ mod tests {
     fn memory_that_is_freed_during_a_trim_goes_back_with_the_next() {
         let (mut slab, objects) = filled();
         let (late, early): (Vec<_>, Vec<_>) = objects.keys().zip(0..).partition(|it| it.1 % 4 == 0);
-        early.into_iter().for_each(|(at, _)| slab.give(Address(*at), 100));
+        early.into_iter().for_each(|(at, _)| slab.give(Address::of_unit(*at), 100));
         assert!(slab.begin_trim_if_due(false));
         slab.trim(PAGE_BYTES, Effort { pages: 10, ..WHOLE }, |_| true);
-        late.into_iter().for_each(|(at, _)| slab.give(Address(*at), 100));
+        late.into_iter().for_each(|(at, _)| slab.give(Address::of_unit(*at), 100));
         slab.trim(PAGE_BYTES, WHOLE, |_| true);
         assert!(slab.begin_trim_if_due(false));
         slab.trim(PAGE_BYTES, WHOLE, |_| true);
@@ -180,7 +180,7 @@ mod tests {
     #[cfg_attr(miri, ignore = "too many objects")]
     fn a_half_goes_back_only_if_it_is_asked_for() {
         let (mut slab, objects) = filled();
-        slab.give_all(objects.keys().take(45_000).map(|at| (Address(*at), 100)));
+        slab.give_all(objects.keys().take(45_000).map(|at| (Address::of_unit(*at), 100)));
         assert!(!slab.begin_trim_if_due(false));
         slab.ask_for_trim();
         assert!(slab.begin_trim_if_due(false));

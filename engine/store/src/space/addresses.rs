@@ -24,6 +24,9 @@ const FIRST_BYTES: u64 = 2 << 20;
 /// larger one takes all that it may ever need, unless it is shared and so moves without a copy.
 const SMALL_BYTES: u64 = 64 << 20;
 
+/// A larger space is never copied: commits would wait for minutes.
+const COPIED_BYTES_MAX: u64 = 64 << 30;
+
 /// The least size of a segment that is halved for lack of addresses.
 const STEP_BYTES: u64 = 1 << 20;
 
@@ -78,9 +81,9 @@ impl Space {
 
     /// Moves to a larger segment with at least `units`, if its limit and the system allow one.
     #[cold]
-    fn move_for(&mut self, units: u32) {
+    fn move_for(&mut self, units: u64) {
         let shared = self.segment.is_shared().then(|| self.segment.mapping());
-        let file_units = shared.map_or(u32::MAX, |it| units_in(it.file_bytes() as u64));
+        let file_units = shared.map_or(u64::MAX, |it| units_in(it.file_bytes() as u64));
         let present = bytes_in(self.segment.units());
         let most = bytes_in(self.most_units.min(file_units));
         // A small step would not be worth a move.
@@ -94,6 +97,7 @@ impl Space {
             None => Segment::reserve(bytes, false),
         };
         if present < most
+            && (shared.is_some() || self.can_be_copied())
             && let Some((segment, opened)) = self.successor(least, wanted, new)
         {
             let old = self.move_to(segment, opened);
@@ -103,13 +107,17 @@ impl Space {
         }
     }
 
+    fn can_be_copied(&self) -> bool {
+        bytes_in(self.slab.touched_units()) <= COPIED_BYTES_MAX
+    }
+
     /// A segment from `new` that is opened at least as far as the present one, and how far.
     fn successor(
         &self,
         least_bytes: u64,
         bytes: u64,
         new: impl Fn(u64) -> io::Result<Segment>,
-    ) -> Option<(Segment, u32)> {
+    ) -> Option<(Segment, u64)> {
         let slack_bytes = if self.segment.is_shared() { HUGE_BYTES as u64 } else { 0 };
         if !has_addresses(least_bytes + slack_bytes + spare(SPARE_BYTES.0)) {
             return None;
@@ -120,8 +128,8 @@ impl Space {
     }
 
     /// Gives the old segment.
-    fn move_to(&mut self, segment: Segment, opened: u32) -> Arc<Segment> {
-        segment.open(Address::NONE, self.slab.touched_units());
+    fn move_to(&mut self, segment: Segment, opened: u64) -> Arc<Segment> {
+        segment.open(Address::of_unit(0), self.slab.touched_units());
         if segment.is_shared() {
             self.segment.stop_counting();
         }
@@ -153,10 +161,10 @@ impl Space {
     }
 
     #[cold]
-    pub(super) fn add_huge_pages(&mut self, units: u32) {
+    pub(super) fn add_huge_pages(&mut self, units: u64) {
         let end = (units as usize * UNIT_BYTES).next_multiple_of(HUGE_BYTES);
         self.segment.mapping().make_huge(self.huge_units as usize * UNIT_BYTES..end);
-        self.huge_units = u32::try_from(end / UNIT_BYTES).unwrap_or(u32::MAX);
+        self.huge_units = (end / UNIT_BYTES) as u64;
     }
 
     /// How much more its objects may take before a hard limit of the process is near; none without
@@ -176,7 +184,7 @@ impl Space {
         self.slab.join_all();
         let room = self.room_within(left, margin);
         // Otherwise the heap could take it, and nothing would be left to try gaps with.
-        self.grow(u64::from(units_in(MARGIN_BYTES.0)));
+        self.grow(units_in(MARGIN_BYTES.0));
         room
     }
 
@@ -211,8 +219,9 @@ impl Space {
         [of_data, of_group, of_addresses].into_iter().flatten().min()
     }
 
-    /// The memory for [`Space::leave_memory`]; none if the system refuses.
-    pub(crate) fn other_memory(&self) -> Option<(Segment, u32)> {
+    /// The memory for [`Space::leave_memory`]; none if the system refuses, or it is too large.
+    pub(crate) fn other_memory(&self) -> Option<(Segment, u64)> {
+        self.can_be_copied().then_some(())?;
         let present = bytes_in(self.segment.units());
         let least = bytes_in(self.slab.opened_units()).next_multiple_of(STEP_BYTES).min(present);
         self.successor(least, present, |bytes| Segment::reserve(bytes, true))
@@ -220,22 +229,22 @@ impl Space {
 
     /// Goes on in a copy of its shared memory. The old file, which it leaves to its readers, never
     /// changes again.
-    pub(crate) fn leave_memory(&mut self, (segment, opened): (Segment, u32)) {
+    pub(crate) fn leave_memory(&mut self, (segment, opened): (Segment, u64)) {
         let old = self.move_to(segment, opened);
         self.copy_from(&old);
     }
 }
 
-pub(super) fn units_in(bytes: u64) -> u32 {
-    u32::try_from(bytes / UNIT_BYTES as u64).unwrap_or(u32::MAX)
+pub(super) fn units_in(bytes: u64) -> u64 {
+    bytes.min(SEGMENT_MAX_BYTES) / UNIT_BYTES as u64
 }
 
-fn bytes_in(units: u32) -> u64 {
-    u64::from(units) * UNIT_BYTES as u64
+fn bytes_in(units: u64) -> u64 {
+    units * UNIT_BYTES as u64
 }
 
-pub(super) fn first_huge_unit(is_shared: bool) -> u32 {
-    if is_shared { units_in(HUGE_BYTES as u64) } else { u32::MAX }
+pub(super) fn first_huge_unit(is_shared: bool) -> u64 {
+    if is_shared { units_in(HUGE_BYTES as u64) } else { u64::MAX }
 }
 
 /// A segment of `bytes`. It is halved down to `least_bytes` while the system refuses it, or the
@@ -273,12 +282,12 @@ mod tests {
                 address_bytes: None,
                 group_bytes: Some(free),
             };
-            let count = space.room_under(left).unwrap() / bytes_in(units);
+            let count = space.room_under(left).unwrap() / bytes_in(units.into());
             if count == 0 {
                 return objects;
             }
             for _ in 0..count {
-                assert!(space.ensure(bytes_in(units)));
+                assert!(space.ensure(bytes_in(units.into())));
                 objects.push(space.create_bytes(units));
             }
         }
@@ -294,6 +303,33 @@ mod tests {
             space.retire(*at, units);
         }
         (space, objects.len() / 2)
+    }
+
+    #[cfg(all(target_os = "linux", not(asan)))]
+    #[test]
+    fn objects_stand_on_both_sides_of_a_border_in_a_sparse_segment() {
+        const COUNT: u64 = 4096;
+        for border in [64 << 30, 1 << 40] {
+            let mut space = Space::new(2 * border, false).unwrap();
+            space.slab.skip(units_in(border - COUNT / 2 * 1024));
+            let fill = |space: &mut Space| {
+                let create = |number: u64| {
+                    assert!(space.ensure(1024), "the system gives no memory near {border}");
+                    space.create_from([&[0; 8], &number.to_ne_bytes().repeat(127)])
+                };
+                Vec::from_iter((0..COUNT).map(create))
+            };
+            let objects = fill(&mut space);
+            let below = objects.iter().filter(|at| bytes_in(at.unit()) < border).count();
+            assert_eq!(below as u64, COUNT / 2);
+            for (number, at) in (0_u64..).zip(&objects) {
+                // SAFETY: it was made above, and is that long.
+                assert_eq!(unsafe { space.segment.bytes(*at, 1016, 8) }, number.to_ne_bytes());
+            }
+            objects.iter().for_each(|at| space.retire(*at, 64));
+            space.slab.join_all();
+            assert_eq!(fill(&mut space), objects, "the same memory is used again");
+        }
     }
 
     #[test]

@@ -11,13 +11,13 @@ use crate::segment::{Address, UNIT_BYTES};
 #[derive(Debug)]
 pub(super) struct Attempt {
     /// The places that it has taken and not given back, with their units.
-    taken: HashMap<u32, u32>,
+    taken: HashMap<u64, u32>,
     /// Empty, with room for all of `taken`: an attempt is abandoned when memory is short.
-    sorted: Vec<(u32, u32)>,
+    sorted: Vec<(u64, u32)>,
     /// The unused places of older runs that it has given up. The saved roots still own them.
     given_up: Vec<(Address, u32)>,
     /// The space's figures from before.
-    fresh_units: u32,
+    fresh_units: u64,
     retired_count: usize,
     retired_units: u64,
     new_retired_units: u64,
@@ -27,7 +27,7 @@ impl Attempt {
     /// Notes `count` places of `units` each, one behind the other.
     #[cold]
     pub(super) fn note_taken(&mut self, at: Address, units: u32, count: u32) {
-        self.taken.extend((0..count).map(|number| (at.0 + number * units, units)));
+        self.taken.extend((0..count).map(|number| (at.0 + u64::from(number * units), units)));
     }
 
     /// True if this place may be used again at once.
@@ -126,6 +126,6 @@ mod tests {
         small.iter().step_by(2).for_each(|at| space.retire(*at, 2));
         while insert(&mut space) || insert(&mut space) {}
         assert!(space.memory().used_bytes > 6 << 20);
-        assert!(u64::from(space.slab.fresh_units()) * UNIT_BYTES as u64 >= HEADROOM_BYTES);
+        assert!(space.slab.fresh_units() * UNIT_BYTES as u64 >= HEADROOM_BYTES);
     }
 }

@@ -60,7 +60,7 @@ impl Tree {
             let child = child_of(here, segment, key);
             is_last &= child + 1 == here.count();
             way |= (child as Way) << (8 * level);
-            here = node(segment, Address(here.value(child)));
+            here = node(segment, here.child(child));
         }
         if here.count() >= workshop.entries_max.min(ENTRIES_MAX) {
             return false;
@@ -132,7 +132,7 @@ impl Tree {
         at: Address,
         (place, is_last): (usize, bool),
         key: NewKey<'_>,
-        value: u32,
+        value: u64,
     ) -> Address {
         let count = node(space.segment(), at).count() + 1;
         let half = if place + 1 == count { kept_by_append(count, is_last) } else { count / 2 };
@@ -158,7 +158,7 @@ impl Tree {
                 let inner = node(segment, *at);
                 let child = child_of(inner, segment, key);
                 *way |= (child as Way) << (8 * level);
-                *at = Address(inner.value(child));
+                *at = inner.child(child);
                 // The upper levels stay in the cache.
                 if level + 3 >= self.levels {
                     prefetch(segment, *at);
@@ -174,8 +174,8 @@ impl Tree {
         self.root = own(space, self.root);
         let mut at = self.root;
         for child in way.to_le_bytes().into_iter().take(self.levels as usize - 1) {
-            let below = own(space, Address(node(space.segment(), at).value(child.into())));
-            edit(space, at).set_value(child.into(), below.0);
+            let below = own(space, node(space.segment(), at).child(child.into()));
+            edit(space, at).set_child(child.into(), below);
             at = below;
         }
         at
@@ -192,5 +192,6 @@ fn put(
     value: u32,
 ) -> bool {
     let key = NewKey { bytes, outer: Address::NONE };
-    bytes.len() <= INLINE_MAX && edit(space, leaf).insert(place, key, value, workshop.entries_max)
+    bytes.len() <= INLINE_MAX
+        && edit(space, leaf).insert(place, key, value.into(), workshop.entries_max)
 }

@@ -71,7 +71,7 @@ impl<'s> Cursor<'s> {
         for level in from..self.leaf_level() {
             let (rank, found) = here.rank_of(segment, &wanted);
             let child = rank - usize::from(!found);
-            let at = Address(here.value(child));
+            let at = here.child(child);
             (self.steps[level].1, self.steps[level + 1].0) = (child as u16, at);
             if here.level == 1 {
                 super::prefetch(segment, at);
@@ -93,7 +93,7 @@ impl<'s> Cursor<'s> {
             let inner = node(self.segment, at);
             let child = child_of(inner, self.segment, key);
             self.steps[level] = (at, child as u16);
-            at = Address(inner.value(child));
+            at = inner.child(child);
             super::prefetch(self.segment, at);
         }
         let leaf = node(self.segment, at);
@@ -123,7 +123,7 @@ impl<'s> Cursor<'s> {
             let inner = node(self.segment, at);
             let child = side(inner);
             self.steps[level] = (at, child as u16);
-            at = Address(inner.value(child));
+            at = inner.child(child);
         }
         if !is_skimming {
             super::prefetch(self.segment, at);
@@ -149,7 +149,7 @@ impl<'s> Cursor<'s> {
             };
             if let Some(next) = next {
                 self.steps[level].1 = next as u16;
-                return self.enter(level + 1, Address(above.value(next)), is_forward, is_skimming);
+                return self.enter(level + 1, above.child(next), is_forward, is_skimming);
             }
         }
         self.leaf = None;
@@ -301,7 +301,7 @@ impl<'s> Ahead<'s> {
     fn next_in_other_leaf(&mut self, segment: &'s Segment) -> Option<u32> {
         self.child += 1;
         let above = self.above.filter(|above| self.child < above.count());
-        self.leaf = above.map(|above| node(segment, Address(above.value(self.child))));
+        self.leaf = above.map(|above| node(segment, above.child(self.child)));
         self.next_leaf().inspect(|next| super::prefetch(segment, *next));
         self.next = 1;
         self.leaf.map(|leaf| leaf.value(0))
@@ -309,6 +309,6 @@ impl<'s> Ahead<'s> {
 
     fn next_leaf(&self) -> Option<Address> {
         let above = self.above.filter(|above| self.child + 1 < above.count())?;
-        Some(Address(above.value(self.child + 1)))
+        Some(above.child(self.child + 1))
     }
 }

@@ -154,7 +154,7 @@ pub(crate) fn take_apart(space: &mut Space, at: Address, pieces: &mut Vec<Piece>
     for entry in 0..node(space.segment(), at).count() {
         let node = node(space.segment(), at);
         if node.level > 0 {
-            pieces.push(Piece::TreeNode(Address(node.value(entry))));
+            pieces.push(Piece::TreeNode(node.child(entry)));
         }
         let outer = node.outer_at(entry);
         retire_key(space, outer);
@@ -220,7 +220,7 @@ impl Tree {
         }
         for _ in 1..self.levels {
             let inner = node(segment, at);
-            at = Address(inner.value(child_of(inner, segment, key)));
+            at = inner.child(child_of(inner, segment, key));
             prefetch(segment, at);
         }
         let leaf = node(segment, at);
@@ -264,7 +264,7 @@ impl Tree {
         for _ in 1..self.levels {
             for (at, key) in at.iter_mut().zip(keys) {
                 let inner = node(segment, *at);
-                *at = Address(inner.value(child_of(inner, segment, key)));
+                *at = inner.child(child_of(inner, segment, key));
                 prefetch(segment, *at);
             }
         }
@@ -278,7 +278,7 @@ impl Tree {
             let inner = node(segment, at);
             let child = child_of(inner, segment, key);
             path.push(at, child);
-            at = Address(inner.value(child));
+            at = inner.child(child);
         }
         let (rank, found) = node(segment, at).rank(segment, key);
         path.push(at, rank);
@@ -293,7 +293,7 @@ impl Tree {
             let inner = node(segment, at);
             let child = inner.count() - 1;
             path.push(at, child);
-            at = Address(inner.value(child));
+            at = inner.child(child);
         }
         let leaf = node(segment, at);
         path.push(at, leaf.count());
@@ -306,7 +306,7 @@ impl Tree {
             let owned = own(space, *at);
             if owned != *at {
                 match above {
-                    Some((above, child)) => edit(space, above).set_value(child, owned.0),
+                    Some((above, child)) => edit(space, above).set_child(child, owned),
                     None => self.root = owned,
                 }
                 *at = owned;
@@ -360,7 +360,7 @@ impl Tree {
         let (leaf, rank) = path.steps[path.length - 1];
         self.is_appended_to =
             last_nodes == path.length && rank == node(space.segment(), leaf).count();
-        let mut value = value;
+        let mut value = u64::from(value);
         let mut divider = std::mem::take(&mut workshop.divider);
         divider.clear();
         divider.extend_from_slice(key);
@@ -390,7 +390,7 @@ impl Tree {
     }
 
     /// Puts a root above two halves of the old one.
-    fn grow(&mut self, space: &mut Space, key: NewKey<'_>, right: u32) {
+    fn grow(&mut self, space: &mut Space, key: NewKey<'_>, right: u64) {
         let mut root = Node::new(self.levels as u8);
         let left = NewKey { bytes: &[], outer: Address::NONE };
         let both = root.insert(0, left, self.root.0, 2) && root.insert(1, key, right, 2);
@@ -411,7 +411,7 @@ impl Tree {
         at: Address,
         (place, is_last): (usize, bool),
         key: NewKey<'_>,
-        value: u32,
+        value: u64,
     ) -> Option<(Address, Address)> {
         let is_plain = node(space.segment(), at).is_plain_with(key);
         plant!(space, EntryLost, is_plain = false);
@@ -488,7 +488,7 @@ impl Tree {
 
     /// Frees a child that is not needed any more; gives the object of the key that goes with it.
     fn drop_child(&mut self, space: &mut Space, above: Address, child: usize) -> Address {
-        let at = Address(node(space.segment(), above).value(child));
+        let at = node(space.segment(), above).child(child);
         space.retire(at, Node::UNITS);
         self.nodes -= 1;
         edit(space, above).remove_child(child)
@@ -504,7 +504,7 @@ impl Tree {
     ) -> bool {
         let segment = space.segment();
         let parent = node(segment, above);
-        let fill = |child: usize| node(segment, Address(parent.value(child))).fill_bytes();
+        let fill = |child: usize| node(segment, parent.child(child)).fill_bytes();
         if fill(child) >= SPARSE_BYTES || parent.count() < 2 {
             return false;
         }
@@ -512,7 +512,7 @@ impl Tree {
         if fill(left) + fill(left + 1) > JOINED_BYTES {
             return false;
         }
-        let (first, second) = (Address(parent.value(left)), Address(parent.value(left + 1)));
+        let (first, second) = (parent.child(left), parent.child(left + 1));
         let Workshop { scratch, divider, entries_max } = workshop;
         scratch.clear();
         let level = node(segment, first).level;
@@ -531,7 +531,7 @@ impl Tree {
             return false;
         }
         let joined = own(space, first);
-        edit(space, above).set_value(left, joined.0);
+        edit(space, above).set_child(left, joined);
         edit(space, joined).pack(scratch, 0..scratch.len());
         let outer = self.drop_child(space, above, left + 1);
         if level == 0 {
@@ -546,7 +546,7 @@ impl Tree {
             let root = node(space.segment(), self.root);
             let next = match (root.count(), root.level) {
                 (0, _) => Address::NONE,
-                (1, 1..) => Address(root.value(0)),
+                (1, 1..) => root.child(0),
                 _ => return,
             };
             space.retire(self.root, Node::UNITS);

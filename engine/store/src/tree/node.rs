@@ -38,7 +38,7 @@ const HEAD_BYTES: usize = 8;
 const PREFIX_MAX: usize = 96;
 
 /// In place of a length: the tail is the address of an object.
-const OUTER: u16 = u16::MAX;
+const OUTER: u8 = u8::MAX;
 
 /// See the module.
 #[derive(FromBytes, IntoBytes, Immutable)]
@@ -60,14 +60,44 @@ pub(super) struct Node {
 #[repr(C)]
 struct Entry {
     head: u64,
-    value: u32,
-    /// Where its tail stands, in bytes of the node, if it has one.
-    tail: u16,
-    /// The length of the key without the common prefix, or [`OUTER`].
-    length: u16,
+    /// From the lowest bit on: its value, its [length](Entry::length) and its [tail](Entry::tail).
+    rest: u64,
 }
 
-const NO_ENTRY: Entry = Entry { head: 0, value: 0, tail: 0, length: 0 };
+const NO_ENTRY: Entry = Entry { head: 0, rest: 0 };
+
+const VALUE_MASK: u64 = (1 << Address::BITS) - 1;
+
+impl Entry {
+    #[inline(always)]
+    fn new(head: u64, value: u64, length: u8, tail: u16) -> Entry {
+        debug_assert!(value <= VALUE_MASK, "the value {value} is too high");
+        let above = u64::from(tail) << u8::BITS | u64::from(length);
+        Entry { head, rest: above << Address::BITS | value }
+    }
+
+    #[inline(always)]
+    fn value(&self) -> u64 {
+        self.rest & VALUE_MASK
+    }
+
+    #[inline(always)]
+    fn set_value(&mut self, value: u64) {
+        self.rest = self.rest & !VALUE_MASK | value;
+    }
+
+    /// The length of the key without the common prefix, or [`OUTER`].
+    #[inline(always)]
+    fn length(&self) -> u8 {
+        (self.rest >> Address::BITS) as u8
+    }
+
+    /// Where its tail stands, in bytes of the node, if it has one.
+    #[inline(always)]
+    fn tail(&self) -> u16 {
+        (self.rest >> (Address::BITS + u8::BITS)) as u16
+    }
+}
 
 impl Object for Node {}
 
@@ -165,7 +195,12 @@ impl Node {
 
     #[inline]
     pub(super) fn value(&self, at: usize) -> u32 {
-        self.entries[at].value
+        self.entries[at].rest as u32
+    }
+
+    #[inline]
+    pub(super) fn child(&self, at: usize) -> Address {
+        Address(self.entries[at].value())
     }
 
     /// The object of an entry's key, if that is long.
@@ -173,8 +208,8 @@ impl Node {
         self.outer(&self.entries[at])
     }
 
-    pub(super) fn set_value(&mut self, at: usize, value: u32) {
-        self.entries[at].value = value;
+    pub(super) fn set_child(&mut self, at: usize, child: Address) {
+        self.entries[at].set_value(child.0);
     }
 
     /// The first entry that has a key.
@@ -191,7 +226,7 @@ impl Node {
     /// The length of an entry's key without the prefix, and its tail.
     #[inline(always)]
     fn rest<'s>(&'s self, segment: &'s Segment, entry: &Entry) -> (usize, &'s [u8]) {
-        match entry.length {
+        match entry.length() {
             OUTER => {
                 let key = key_object(segment, self.outer(entry));
                 let rest = &key[usize::from(self.prefix)..];
@@ -199,7 +234,7 @@ impl Node {
             }
             length if usize::from(length) <= HEAD_BYTES => (length.into(), &[]),
             length => {
-                let tail = usize::from(entry.tail);
+                let tail = usize::from(entry.tail());
                 let bytes = usize::from(length) - HEAD_BYTES;
                 (length.into(), &self.as_bytes()[tail..tail + bytes])
             }
@@ -207,12 +242,12 @@ impl Node {
     }
 
     fn outer(&self, entry: &Entry) -> Address {
-        if entry.length != OUTER {
+        if entry.length() != OUTER {
             return Address::NONE;
         }
-        let tail = usize::from(entry.tail);
+        let tail = usize::from(entry.tail());
         let bytes = self.as_bytes()[tail..tail + size_of::<Address>()].try_into();
-        Address(u32::from_ne_bytes(bytes.expect("four bytes")))
+        Address(u64::from_ne_bytes(bytes.expect("eight bytes")))
     }
 
     /// How many entries are before `key`, and whether the next one is `key`.
@@ -224,7 +259,9 @@ impl Node {
         let head = head_of(key);
         let low = self.below(head);
         match self.entries[..self.count()].get(low) {
-            Some(same) if same.head == head && usize::from(same.length) == key.len() => (low, true),
+            Some(same) if same.head == head && usize::from(same.length()) == key.len() => {
+                (low, true)
+            }
             Some(same) if same.head == head => self.rank_long(segment, key),
             _ => (low, false),
         }
@@ -346,14 +383,14 @@ impl Node {
     #[inline(always)]
     pub(super) fn short_key(&self, segment: &Segment, at: usize) -> Option<(u128, usize)> {
         let (entry, prefix) = (&self.entries[at], usize::from(self.prefix));
-        let length = Some(prefix + usize::from(entry.length)).filter(|length| *length < 16)?;
+        let length = Some(prefix + usize::from(entry.length())).filter(|length| *length < 16)?;
         let rest = u128::from(entry.head) << 64 | u128::from(head_of(self.rest(segment, entry).1));
         let end = u128::from_be_bytes(*self.as_bytes().last_chunk()?);
         Some((end << 8 << (120 - 8 * prefix) | rest >> (8 * prefix), length))
     }
 
     /// Puts an entry in its place, if there is room for it as the node is.
-    pub(super) fn insert(&mut self, at: usize, key: NewKey<'_>, value: u32, most: usize) -> bool {
+    pub(super) fn insert(&mut self, at: usize, key: NewKey<'_>, value: u64, most: usize) -> bool {
         let count = self.count();
         let Some(rest) = key.bytes.strip_prefix(self.prefix()) else { return false };
         let tail_bytes = key.tail_bytes(usize::from(self.prefix));
@@ -368,36 +405,36 @@ impl Node {
     }
 
     /// An entry for a key without the prefix; writes its tail.
-    fn entry(&mut self, rest: &[u8], outer: Address, value: u32) -> Entry {
+    fn entry(&mut self, rest: &[u8], outer: Address, value: u64) -> Entry {
         let outer_bytes = outer.0.to_ne_bytes();
         let (length, tail) = match outer {
-            Address::NONE => (rest.len() as u16, rest.get(HEAD_BYTES..).unwrap_or_default()),
+            Address::NONE => (rest.len() as u8, rest.get(HEAD_BYTES..).unwrap_or_default()),
             _ => (OUTER, &outer_bytes[..]),
         };
         self.heap -= tail.len() as u16;
         let start = usize::from(self.heap);
         self.as_mut_bytes()[start..start + tail.len()].copy_from_slice(tail);
-        Entry { head: head_of(rest), value, tail: self.heap, length }
+        Entry::new(head_of(rest), value, length, self.heap)
     }
 
     /// Takes an entry away; gives its value, and the object of its key if it has one.
     pub(super) fn remove(&mut self, at: usize) -> (u32, Address) {
         let (count, entry) = (self.count(), self.entries[at]);
         let outer = self.outer(&entry);
-        self.holes += match entry.length {
+        self.holes += match entry.length() {
             OUTER => size_of::<Address>() as u16,
-            length => length.saturating_sub(HEAD_BYTES as u16),
+            length => length.saturating_sub(HEAD_BYTES as u8).into(),
         };
         self.entries.copy_within(at + 1..count, at);
         self.count -= 1;
-        (entry.value, outer)
+        (entry.rest as u32, outer)
     }
 
     /// Takes a child away; gives the object of the key that goes with it, if there is one.
     pub(super) fn remove_child(&mut self, at: usize) -> Address {
         debug_assert!(self.level > 0, "a leaf has no children");
         if at == 0 && self.count() > 1 {
-            self.entries[0].value = self.entries[1].value;
+            self.set_child(0, self.child(1));
             return self.remove(1).1;
         }
         self.remove(at).1
@@ -418,7 +455,7 @@ impl Node {
             }
             let outer = self.outer(&self.entries[at]);
             let key = start..to.bytes.len();
-            to.items.push(Item { key, outer, value: self.entries[at].value });
+            to.items.push(Item { key, outer, value: self.entries[at].value() });
         }
     }
 
@@ -434,7 +471,7 @@ impl Node {
         for at in items.clone() {
             let (item, place) = (&scratch.items[at], at - items.start);
             self.entries[place] = if place < self.first() {
-                Entry { value: item.value, ..NO_ENTRY }
+                Entry::new(0, item.value, 0, 0)
             } else {
                 self.entry(&scratch.key(at)[prefix.len()..], item.outer, item.value)
             };
@@ -451,7 +488,7 @@ impl Node {
 
     /// The key of an entry in a node of heads only, and its length.
     pub(super) fn head_key(&self, at: usize) -> ([u8; HEAD_BYTES], usize) {
-        (self.entries[at].head.to_be_bytes(), self.entries[at].length.into())
+        (self.entries[at].head.to_be_bytes(), self.entries[at].length().into())
     }
 
     /// Moves entries between this leaf and the next one, until this leaf has `count`. Both
@@ -482,7 +519,7 @@ impl Node {
             if key.len() > HEAD_BYTES || head <= last {
                 break;
             }
-            *entry = Entry { head, value: *value, tail: self.heap, length: key.len() as u16 };
+            *entry = Entry::new(head, (*value).into(), key.len() as u8, self.heap);
             (last, added) = (head, added + 1);
         }
         self.count += added as u16;
@@ -505,7 +542,7 @@ impl Node {
         half: usize,
         place: usize,
         key: NewKey<'_>,
-        value: u32,
+        value: u64,
     ) -> Node {
         let (count, heap) = (self.count(), usize::from(self.heap));
         let kept = half - usize::from(place < half);
@@ -535,7 +572,7 @@ struct Item {
     /// In the scratch's bytes.
     key: Range<usize>,
     outer: Address,
-    value: u32,
+    value: u64,
 }
 
 impl Scratch {
@@ -556,7 +593,7 @@ impl Scratch {
         self.items[at].outer
     }
 
-    pub(super) fn insert(&mut self, at: usize, key: NewKey<'_>, value: u32) {
+    pub(super) fn insert(&mut self, at: usize, key: NewKey<'_>, value: u64) {
         let start = self.bytes.len();
         self.bytes.extend_from_slice(key.bytes);
         let (outer, key) = (key.outer, start..self.bytes.len());

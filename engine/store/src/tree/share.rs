@@ -23,7 +23,7 @@ pub(super) fn share(space: &mut Space, path: &Path, entries_max: usize) -> bool 
 fn share_full(space: &mut Space, (above, child): (Address, usize), most: usize) -> bool {
     let segment = space.segment();
     let parent = node(segment, above);
-    let leaf = |child: usize| node(segment, Address(parent.value(child)));
+    let leaf = |child: usize| node(segment, parent.child(child));
     // With less room the next few entries would move entries again.
     let spare = (most / 16).max(2);
     let neighbours = [child.wrapping_sub(1), child + 1].into_iter();
@@ -42,7 +42,7 @@ fn share_full(space: &mut Space, (above, child): (Address, usize), most: usize) 
         Some(at) => right.head_key(at),
         None => left.head_key(count),
     };
-    let (left, right) = (Address(parent.value(first)), Address(parent.value(first + 1)));
+    let (left, right) = (parent.child(first), parent.child(first + 1));
     // The new divider goes in before the old one leaves, so that a refusal changes nothing.
     let divider = NewKey { bytes: &key[..length], outer: Address::NONE };
     if !parent.outer_at(first + 1).is_none()
@@ -53,8 +53,8 @@ fn share_full(space: &mut Space, (above, child): (Address, usize), most: usize) 
     let (left, right) = (own(space, left), own(space, right));
     let parent = edit(space, above);
     parent.remove(first + 2);
-    parent.set_value(first, left.0);
-    parent.set_value(first + 1, right.0);
+    parent.set_child(first, left);
+    parent.set_child(first + 1, right);
     // The space lends one node at a time.
     let copy = Node::read_from_bytes(node(space.segment(), right).as_bytes());
     let mut copy = copy.expect("a node is as long as a node");

@@ -294,6 +294,6 @@ impl Bundles {
     /// Writes the entry of a bundle in the table of bundles.
     fn name(&mut self, space: &mut Space, number: u32, at: Address, hint: Hint) {
         self.addresses.set(space, Bundles::address_key(number), at.0);
-        self.addresses.set(space, Bundles::address_key(number) + 1, hint.0);
+        self.addresses.set(space, Bundles::address_key(number) + 1, hint.0.into());
     }
 }

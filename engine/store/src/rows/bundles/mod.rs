@@ -27,6 +27,7 @@ mod layout;
 mod walk;
 
 use super::{Stored, outer_of};
+use crate::numbers::Numbers;
 use crate::radix::{Radix, value_in};
 use crate::rubble::{Piece, Values};
 use crate::segment::{Address, Segment, UNIT_BYTES};
@@ -43,11 +44,11 @@ const FIRST: u32 = 1;
 #[repr(C)]
 pub(crate) struct Bundles {
     /// By id: see [`Home`].
-    homes: Radix,
+    homes: Numbers,
     /// By [`Bundles::address_key`]: the address of a bundle, and behind it its [`Hint`].
     addresses: Radix,
     /// A stack of the numbers that no bundle has now.
-    spare: Radix,
+    spare: Numbers,
     spare_count: u32,
     highest_number: u32,
     highest_id: u32,
@@ -90,7 +91,7 @@ impl Hint {
     const LINE_BITS: u32 = 6;
 
     fn new(at: Address, bytes: usize, next: u32) -> Hint {
-        let before = at.0 as usize * UNIT_BYTES % LINE_BYTES;
+        let before = at.0 as usize % (LINE_BYTES / UNIT_BYTES) * UNIT_BYTES;
         Hint(next << Hint::LINE_BITS | (before + bytes).div_ceil(LINE_BYTES) as u32)
     }
 
@@ -127,7 +128,7 @@ pub(crate) fn take_bundle_apart(space: &mut Space, at: Address) {
 impl Bundles {
     /// The roots of all its objects, as rubble.
     pub(super) fn pieces(&self) -> impl Iterator<Item = Piece> {
-        let numbers = [self.homes, self.spare].map(|radix| radix.piece(Values::Numbers));
+        let numbers = [self.homes, self.spare].map(|numbers| numbers.piece());
         numbers.into_iter().flatten().chain(self.addresses.piece(Values::Bundles))
     }
 
@@ -169,7 +170,7 @@ impl Bundles {
         let key = Bundles::address_key(number);
         let node = self.addresses.prefetch(segment, key);
         let at = Address(value_in(segment, node, key));
-        let hint = Hint(value_in(segment, node, key + 1));
+        let hint = Hint(value_in(segment, node, key + 1) as u32);
         (0..hint.bytes()).step_by(LINE_BYTES).for_each(|line| segment.prefetch(at, line));
         (at, hint)
     }
@@ -220,7 +221,7 @@ impl Bundles {
 
     /// Prefetches the headers of the bundles that have these ids.
     pub(super) fn prefetch_many(&self, segment: &Segment, ids: &[u64]) {
-        ids.iter().for_each(|id| _ = self.homes.prefetch(segment, *id));
+        ids.iter().for_each(|id| self.homes.prefetch(segment, *id));
         for home in ids.iter().filter_map(|id| self.home(segment, *id)) {
             Bundle::prefetch_header(segment, self.address(segment, home.number));
         }
@@ -234,7 +235,7 @@ impl Bundles {
 
     /// The first record from `id` on.
     pub(super) fn next_from<'s>(&self, segment: &'s Segment, id: u64) -> Option<(u64, Stored<'s>)> {
-        let from = |id: u64| self.homes.next_from(segment, id).map(|(id, _)| id);
+        let from = |id: u64| self.homes.next_from(segment, id);
         let mut next = from(id)?;
         loop {
             match self.get(segment, next) {
@@ -246,7 +247,7 @@ impl Bundles {
 
     /// The last record up to `id`.
     pub(super) fn last_to<'s>(&self, segment: &'s Segment, id: u64) -> Option<(u64, Stored<'s>)> {
-        let up_to = |id: u64| self.homes.last_to(segment, id).map(|(id, _)| id);
+        let up_to = |id: u64| self.homes.last_to(segment, id);
         let mut last = up_to(id)?;
         loop {
             match self.get(segment, last) {

@@ -65,7 +65,7 @@ impl Scout {
         }
         let key = Bundles::address_key(self.next);
         let at = Address(value_in(segment, self.node, key));
-        let hint = Hint(value_in(segment, self.node, key + 1));
+        let hint = Hint(value_in(segment, self.node, key + 1) as u32);
         *self = Scout { at, end: hint.bytes(), ..Scout::before(bundles, segment, hint.next()) };
     }
 }

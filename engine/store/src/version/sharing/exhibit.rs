@@ -10,8 +10,7 @@ use quorate_forks::{Descriptor, send_descriptors};
 
 use super::super::{Frozen, REGIONS, VERSIONS_MAX, Version, Writer};
 use super::layout::{
-    Block, Board, MetaWords, NO_BLOCK, Note, ROOTS_BYTES, ROOTS_BYTES_MAX, Slots, era_of,
-    has_block, word,
+    Block, Board, MetaWords, Note, ROOTS_BYTES, ROOTS_BYTES_MAX, Slots, era_of, has_block, word,
 };
 use crate::mapping::{HUGE_BYTES, Others, is_mapped_for_writing};
 use crate::pins::Slot;
@@ -102,12 +101,12 @@ impl<M> Exhibit<M> {
         regions: &[Region; REGIONS],
     ) -> usize {
         if self.new_note.is_some() && !self.write_note(number) {
-            return word(self.era, NO_BLOCK);
+            return word(self.era, None);
         }
         let (head, spare) = ((number, (self.words)(&version.meta), self.note), self.spare.pop());
         let Some(block) = Block::write(&mut self.roots, spare, head, &version.regions, regions)
         else {
-            return word(self.era, NO_BLOCK);
+            return word(self.era, None);
         };
         let is_known = |(now, known): (&Arc<Segment>, &Weak<_>)| {
             Arc::as_ptr(now.mapping().file()) == known.as_ptr()
@@ -116,7 +115,7 @@ impl<M> Exhibit<M> {
             && self.begin_era(&version.regions).is_err()
         {
             block.free(&mut self.roots);
-            return word(self.era, NO_BLOCK);
+            return word(self.era, None);
         }
         let reaches = &self.board.counters().reach;
         let spaces = [&self.roots, regions[0].space(), regions[1].space()];
@@ -129,7 +128,7 @@ impl<M> Exhibit<M> {
                 reach.store(bytes, Ordering::Release);
             }
         }
-        let word = word(self.era, block.at);
+        let word = word(self.era, Some(block.at));
         self.shown.push(Shown { number, word, block });
         word
     }

@@ -19,7 +19,7 @@ use crate::tracked::Tracked;
 
 /// Count this up with any change of an object in a segment, of a root, of this module, or of the
 /// messages between a worker and its owner.
-const REVISION: u32 = 6;
+const REVISION: u32 = 7;
 
 /// The most sessions that one worker can have at a time.
 pub const SESSIONS_MAX: usize = (1 << 16) - 1;
@@ -37,7 +37,7 @@ pub(super) const ROOTS_BYTES: u64 = 64 << 20;
 pub(super) const ROOTS_BYTES_MAX: u64 = 1 << 30;
 
 /// In the word of a version for whose block there was no memory. No object begins here.
-pub(super) const NO_BLOCK: Address = Address(1);
+const NO_BLOCK: u32 = 1;
 
 /// The user's metadata of a version, as plain numbers.
 pub type MetaWords = [u64; 6];
@@ -48,8 +48,9 @@ pub fn layout() -> String {
     format!("{REVISION}.{table}.{index}.{}", std::env::consts::ARCH)
 }
 
-pub(super) fn word(era: u32, block: Address) -> usize {
-    (u64::from(era) << 32 | u64::from(block.0) << 1) as usize
+/// The space of roots is so small that 31 bits name its units.
+pub(super) fn word(era: u32, block: Option<Address>) -> usize {
+    (u64::from(era) << 32 | block.map_or(NO_BLOCK.into(), Address::unit) << 1) as usize
 }
 
 #[inline]
@@ -59,7 +60,7 @@ pub(super) fn era_of(word: usize) -> u32 {
 
 #[inline]
 pub(super) fn has_block(word: usize) -> bool {
-    word as u32 >> 1 != NO_BLOCK.0
+    word as u32 >> 1 != NO_BLOCK
 }
 
 /// Shared memory with a line of counters, and slots behind it.
@@ -219,19 +220,19 @@ impl Part {
 #[repr(C)]
 pub(super) struct Note {
     at: Address,
-    bytes: u32,
+    bytes: u64,
 }
 
 impl Note {
     /// None if there is no memory for it.
     pub(super) fn new(roots: &mut Space, bytes: &[u8]) -> Option<Note> {
-        let length = u32::try_from(bytes.len()).ok()?;
-        let has_room = roots.ensure(8 + u64::from(length));
+        let length = u64::from(u32::try_from(bytes.len()).ok()?);
+        let has_room = roots.ensure(8 + length);
         has_room.then(|| Note { at: roots.create_from([&[0; 8], bytes]), bytes: length })
     }
 
     pub(super) fn free(self, roots: &mut Space) {
-        roots.retire(self.at, (8 + self.bytes).div_ceil(UNIT_BYTES as u32));
+        roots.retire(self.at, (8 + self.bytes).div_ceil(UNIT_BYTES as u64) as u32);
     }
 }
 
@@ -335,7 +336,7 @@ impl<'r> PinnedBlock<'r> {
     /// that it has filled, is read.
     #[inline]
     pub(super) unsafe fn new(roots: &'r Arc<Segment>, word: usize) -> PinnedBlock<'r> {
-        let at = Address(word as u32 >> 1);
+        let at = Address::of_unit((word as u32 >> 1).into());
         // SAFETY: the owner wrote the block before it published the word, and the pin keeps it.
         PinnedBlock { roots, at, header: unsafe { roots.get(at) } }
     }
