@@ -270,7 +270,7 @@ pub(crate) fn of_guest(address: &str, is_read_only: bool) -> String {
 
 /// Memory is taken as it is used. People type slowly, so a transaction has no time limit.
 pub(crate) fn params() -> DatabaseParams {
-    DatabaseParams::default().with_segment_size_bytes(32 << 30).with_transaction_limit_ms(0)
+    DatabaseParams::default().with_segment_size_bytes(1 << 40).with_transaction_limit_ms(0)
 }
 
 fn empty(name: &str) -> Dictionary {

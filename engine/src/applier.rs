@@ -297,12 +297,19 @@ impl Applier {
 
     /// Sets the cluster's other voters. As a leader this node admits only as much data as the
     /// limits of all of them allow, unless its program set a size. In any case it admits no more
-    /// than `quorum_bytes`, which a quorum can hold under its hard limits.
+    /// than `quorum_bytes`, which a quorum can hold under its hard limits, nor more than a release
+    /// before 0.4 can if one `may_be_older`.
     #[doc(hidden)]
-    pub fn meet_voters(&self, voters: &[crate::Voter], quorum_bytes: Option<u64>) {
+    pub fn meet_voters(
+        &self,
+        voters: &[crate::Voter],
+        quorum_bytes: Option<u64>,
+        may_be_older: bool,
+    ) {
         self.database.shared.change_room(|writer| {
             let own = writer.usage();
             writer.room.meet(voters, quorum_bytes, own);
+            writer.room.meet_releases(may_be_older, own.used_bytes);
         });
     }
 

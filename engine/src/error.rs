@@ -189,7 +189,7 @@ pub enum CommitError {
         /// The bytes that records and indexes use now.
         used_bytes: u64,
         /// The bytes that the transaction would add; 0 if old versions use the memory that it
-        /// needs. `used_bytes` then includes them.
+        /// needs. `used_bytes` then includes them. `u64::MAX` if a class can have no more records.
         needed_bytes: u64,
         /// The bytes that may be used.
         allowed_bytes: u64,
@@ -583,6 +583,10 @@ fn advice_after_attempts(last: &CommitError) -> &'static str {
 
 /// The message for a transaction without memory. If the segment has room, the system refused.
 fn no_memory(used: u64, needed: u64, allowed: u64, wording: Wording) -> Message {
+    if needed == crate::certify::NO_IDS {
+        return Message::new("a class has the most records that it can have, about 4.29 billion")
+            .advise("Delete records of that class, or store new ones in another class");
+    }
     let raise = wording(Advice::RaiseMemoryLimit);
     if used > allowed && needed > 0 {
         let cause =

@@ -7,7 +7,7 @@ use crate::{MemoryBudget, OpenError};
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct DatabaseParams {
-    /// Memory for records and indexes, in bytes; default 128 MiB, from 64 KiB to 32 GiB. With
+    /// Memory for records and indexes, in bytes; default 128 MiB, from 64 KiB to 1 TiB. With
     /// [`DatabaseParams::with_half_of_memory`] it is ignored.
     ///
     /// Replicated classes may fill 65 % of it and local ones another 10 %, counted by a fixed
@@ -86,9 +86,9 @@ impl DatabaseParams {
     }
 
     /// Lets the database grow until it has half of the memory of the machine or container, or
-    /// 32 GiB, instead of to a size that the application sets.
+    /// 1 TiB, instead of to a size that the application sets.
     ///
-    /// Records of any size may then fill a third of the memory, up to 20.8 GiB by the formula.
+    /// Records of any size may then fill a third of the memory, up to 665 GiB by the formula.
     ///
     /// The databases of a process that use this share that half, and each gets at least 128 MiB. In
     /// a cluster they admit as much data as the smallest node can hold. Python's `open` does this
@@ -173,7 +173,7 @@ impl DatabaseParams {
     pub(crate) fn validate(&self) -> Result<(), OpenError> {
         let wrong = |field, problem| Err(OpenError::InvalidParameter { field, problem });
         if !(SEGMENT_MIN_BYTES..=MOST_BYTES).contains(&self.segment_size_bytes) {
-            return wrong("segment_size_bytes", "must be from 64 KiB to 32 GiB");
+            return wrong("segment_size_bytes", "must be from 64 KiB to 1 TiB");
         }
         if !(HISTORY_MIN_BYTES..=HISTORY_MAX_BYTES).contains(&self.history_bytes) {
             return wrong("history_bytes", "must be from 64 KiB to 64 TiB");

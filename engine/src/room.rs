@@ -26,9 +26,14 @@ use crate::{DatabaseParams, MemoryBudget};
 /// The size that a segment may always have, regardless of the machine and of other databases.
 pub(crate) const LEAST_BYTES: u64 = 128 << 20;
 
-/// The largest segment: half of the range that references can address, as old versions need room
-/// too.
-pub(crate) const MOST_BYTES: u64 = 32 << 30;
+/// The highest memory limit.
+pub(crate) const MOST_BYTES: u64 = 1 << 40;
+
+/// The highest memory limit of the releases before 0.4.
+const OLDER_MOST_BYTES: u64 = 32 << 30;
+
+/// A region reserves no more addresses than this, or than twice its limit.
+const RESERVED_BYTES_MAX: u64 = 64 << 30;
 
 /// The bytes that even empty tables take.
 const TABLES_BYTES: u64 = 4 << 20;
@@ -91,6 +96,8 @@ pub(crate) struct Room {
     peers: Vec<Peer>,
     /// The most that a quorum can hold under its hard limits, by the formula.
     quorum_bytes: Option<u64>,
+    /// The most that the releases of all nodes can hold, by the formula.
+    releases_bytes: u64,
     /// The addresses that each region may move to, so that the segment can grow.
     growth_bytes: u64,
     /// The most addresses that the process may use, if it has a limit.
@@ -121,6 +128,7 @@ impl Room {
             shared_bytes: None,
             peers: Vec::new(),
             quorum_bytes: None,
+            releases_bytes: u64::MAX,
             growth_bytes: 0,
             address_limit_bytes: quorate_store::address_limit_bytes(),
             budget: MemoryBudget::of_machine(),
@@ -206,6 +214,14 @@ impl Room {
         self.quorum_bytes = quorum_bytes;
     }
 
+    /// Says whether a node may run a release before 0.4. Data beyond the limit of those releases
+    /// shows that none does, since such a node could not have applied it.
+    pub(crate) fn meet_releases(&mut self, may_be_older: bool, used_bytes: u64) {
+        let older_bytes = replicated_part(OLDER_MOST_BYTES);
+        let is_beyond = used_bytes > older_bytes + reserve_bytes(older_bytes);
+        self.releases_bytes = if may_be_older && !is_beyond { older_bytes } else { u64::MAX };
+    }
+
     /// The report of this node, if its hard limits leave `room_bytes` of real memory.
     pub(crate) fn report(&self, usage: Usage, room_bytes: Option<u64>) -> MemoryReport {
         let Usage { used_bytes, live_bytes } = usage;
@@ -252,9 +268,9 @@ impl Room {
     #[inline(always)]
     pub(crate) fn allowed_bytes(&self, used_bytes: u64, usage: impl FnOnce() -> Usage) -> u64 {
         if self.shared_bytes.is_none() {
-            return replicated_part(self.segment_bytes);
+            return replicated_part(self.segment_bytes).min(self.releases_bytes);
         }
-        let own_bytes = stretched(self.segment_bytes, usage());
+        let own_bytes = stretched(self.segment_bytes, usage()).min(self.releases_bytes);
         self.smallest_peer(used_bytes).map_or(own_bytes, |peer| peer.allowed_bytes.min(own_bytes))
     }
 
@@ -305,6 +321,12 @@ impl Room {
         self.reserved(self.segment_bytes)
     }
 
+    /// The most that data and old versions may take for lack of addresses. A write set needs room
+    /// in the reserve too.
+    pub(crate) fn addressed_bytes(&self) -> u64 {
+        if self.address_limit_bytes.is_some() { self.reserved_bytes() / 2 } else { u64::MAX }
+    }
+
     /// The addresses for local classes.
     pub(crate) fn reserved_local_bytes(&self) -> u64 {
         match self.shared_bytes {
@@ -325,7 +347,7 @@ impl Room {
 }
 
 fn reserved_for(segment_bytes: u64) -> u64 {
-    segment_bytes.saturating_mul(16)
+    segment_bytes.saturating_mul(16).min(RESERVED_BYTES_MAX.max(2 * segment_bytes))
 }
 
 /// A program can have hundreds of databases without a given size, so each reserves less.
@@ -395,7 +417,7 @@ mod tests {
         let room = share(3 * GIB);
         assert_eq!(of(&room, small), 6 * GIB);
         assert_eq!(of(&room, large), replicated_part(3 * GIB));
-        assert_eq!(of(&share(16 * GIB), small), replicated_part(MOST_BYTES));
+        assert_eq!(of(&share(512 * GIB), small), replicated_part(MOST_BYTES));
         assert_eq!(room.convertible_bytes(small, |all| all), 2 * GIB + 200 * MIB);
         let given = Room::new(&DatabaseParams::default().with_segment_size_bytes(GIB));
         assert_eq!(of(&given, small), replicated_part(GIB));
@@ -420,6 +442,20 @@ mod tests {
     }
 
     #[test]
+    fn a_cluster_passes_the_old_ceiling_only_without_older_nodes() {
+        let older_bytes = replicated_part(OLDER_MOST_BYTES);
+        let given = Room::new(&DatabaseParams::default().with_segment_size_bytes(MOST_BYTES));
+        for mut room in [given, share(MOST_BYTES)] {
+            room.meet_releases(true, older_bytes);
+            assert_eq!(allowed(&room, 0), older_bytes);
+            room.meet_releases(false, older_bytes);
+            assert_eq!(allowed(&room, 0), replicated_part(MOST_BYTES));
+            room.meet_releases(true, 2 * older_bytes);
+            assert_eq!(allowed(&room, 0), replicated_part(MOST_BYTES), "a node is just down");
+        }
+    }
+
+    #[test]
     fn a_process_with_few_addresses_keeps_most_of_them() {
         let reserved = |segment, limit| limited(reserved_for(segment), segment, limit);
         assert_eq!(reserved(128 * MIB, None), 2048 * MIB);
@@ -428,13 +464,13 @@ mod tests {
             assert_eq!(reserved(segment * MIB, Some(8192 * MIB)), expected * MIB);
         }
         let room = Room::of_share(64 * GIB, |bytes| bytes <= 512 * GIB);
-        assert_eq!((room.segment_bytes, room.reserved_bytes()), (16 * GIB, 64 * GIB));
+        assert_eq!((room.segment_bytes, room.reserved_bytes()), (32 * GIB, 64 * GIB));
         assert_eq!(Room::of_share(64 * GIB, |_| false).segment_bytes, LEAST_BYTES);
     }
 
     #[test]
     fn a_share_is_never_below_the_minimum_segment() {
-        for (shared, segment) in [(0, 128), (100, 128), (1000, 1000), (1 << 20, 32 << 10)] {
+        for (shared, segment) in [(0, 128), (100, 128), (1000, 1000), (1 << 21, 1 << 20)] {
             assert_eq!(share(shared * MIB).segment_bytes, segment * MIB);
         }
         let room = share(4 * GIB);

@@ -76,9 +76,9 @@ macro_rules! field {
 
 table! {
     "The data" {
-        MEMORY = row("memory", Size(64 * KIB, 32 * GIB), ALL_BUT_WORKERS)
+        MEMORY = row("memory", Size(64 * KIB, TIB), ALL_BUT_WORKERS)
             .alias("segment_size_bytes")
-            .in_file(Size(MIB, 32 * GIB))
+            .in_file(Size(MIB, TIB))
             .by_default("half of the machine's memory")
             .sets(Database(DatabaseParams::with_segment_size_bytes))
             .help("The memory limit, such as 2GiB; records and indexes get two thirds of it")

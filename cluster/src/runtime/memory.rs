@@ -58,7 +58,8 @@ impl Runtime {
         let capacities = connected.chain([(self.own, u64::MAX)]).collect();
         let config = self.replica.core().map(|core| core.config());
         let quorum_bytes = config.and_then(|config| quorum_bytes(config, &capacities));
-        self.applier.meet_voters(&Vec::from_iter(voters), quorum_bytes);
+        let may_be_older = self.replica.may_have_node_before_0_4();
+        self.applier.meet_voters(&Vec::from_iter(voters), quorum_bytes, may_be_older);
     }
 
     /// Runs in each round of checkups, and when a link comes up.

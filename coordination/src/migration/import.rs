@@ -41,7 +41,7 @@ pub struct ImportOptions {
     pub allows_no_logs: bool,
     /// Accepts a tree that differs from ZooKeeper's digest (`--ignore-digest`); default false.
     pub ignores_digest: bool,
-    /// The most memory of one copy of the znode tree (`--memory`); default and at most 32 GiB. The
+    /// The most memory of one copy of the znode tree (`--memory`); default 32 GiB, up to 1 TiB. The
     /// import holds two copies.
     pub memory_bytes: u64,
 }

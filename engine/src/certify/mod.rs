@@ -123,6 +123,9 @@ impl Refusal {
     }
 }
 
+/// In place of the needed bytes of [`CommitError::SegmentFull`]: a class has no more ids.
+pub(crate) const NO_IDS: u64 = u64::MAX;
+
 impl Refusal {
     /// The refusal for memory that the system does not give. Its figures fit into the limit, which
     /// is how [`CommitError::SegmentFull`] tells that cause.

@@ -10,6 +10,7 @@ use quorate_schema::{ClassId, Dictionary, Key};
 use smallvec::SmallVec;
 
 use super::Writer;
+use crate::certify::NO_IDS;
 use crate::store::{REPLICATED, Step};
 use crate::write_set::WriteSet;
 use crate::{Refusal, Tail};
@@ -26,12 +27,32 @@ impl Writer {
         tail: &Tail,
         write_set: &WriteSet<'_>,
     ) -> Result<(), Refusal> {
+        // Each insert in the tail has at least one byte.
+        self.expect_ids(REPLICATED, write_set, tail.growth_bytes())?;
         let headroom_bytes = headroom_bytes(write_set) + tail.growth_bytes();
         if self.ensure_worst_case(REPLICATED, write_set, headroom_bytes) {
             return Ok(());
         }
         // A write set whose snapshot is in the tail need not fit the applied state.
         self.trial(dictionary, write_set, headroom_bytes).map(drop)
+    }
+
+    /// Refuses inserts for which their class may have no ids, after `others` more inserts.
+    #[inline(always)]
+    fn expect_ids(
+        &self,
+        region: usize,
+        write_set: &WriteSet<'_>,
+        others: u64,
+    ) -> Result<(), Refusal> {
+        let wanted = write_set.inserts.len() as u64 + others;
+        let has_ids =
+            |ClassId(class)| self.store.region(region).places_left(class as usize) >= wanted;
+        if write_set.inserts.chunk_by(|a, b| a.class == b.class).all(|run| has_ids(run[0].class)) {
+            return Ok(());
+        }
+        let (used_bytes, allowed_bytes) = (self.root.used_bytes, self.allowed_bytes());
+        Err(Refusal::SegmentFull { used_bytes, needed_bytes: NO_IDS, allowed_bytes })
     }
 
     /// Applies a write set and takes it back.
@@ -62,6 +83,7 @@ impl Writer {
         write_set: &WriteSet<'_>,
         mut apply: impl FnMut(&mut Writer) -> Result<T, Malformed>,
     ) -> Result<Result<T, Malformed>, Refusal> {
+        self.expect_ids(region, write_set, 0)?;
         loop {
             match apply(self) {
                 Err(error) if error.is_no_memory() => self.free_memory(region, write_set)?,
@@ -265,5 +287,43 @@ fn count(tables: &mut SmallVec<[(usize, u64); 4]>, ClassId(class): ClassId, reco
     match tables.iter_mut().rfind(|(table, _)| *table == class as usize) {
         Some((_, count)) => *count += records as u64,
         None => tables.push((class as usize, records as u64)),
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+    use crate::{Access, CommitError, Database, DatabaseParams, Isolation};
+
+    #[test]
+    fn a_class_takes_records_up_to_its_last_id_and_again_after_a_delete() {
+        const LEFT: u64 = 300;
+        let ddl = "declare database d; class T { int8 k; unique hash<k> by_k; tree<k> sorted; };";
+        let dictionary = Dictionary::parse(ddl).unwrap();
+        let db = Database::open("last_ids", dictionary, DatabaseParams::default()).unwrap();
+        let first = u64::from(u32::MAX) - LEFT;
+        db.shared.writer.lock().store.region_mut(REPLICATED).set_places(0, first, 0);
+        let mut connection = db.connect().unwrap();
+        let mut change = |key: i64, is_insert| {
+            let transaction = connection.begin(Access::ReadWrite, Isolation::Snapshot).unwrap();
+            if is_insert {
+                transaction
+                    .insert_values("T", &[("k", quorate_schema::Value::Signed(key))])
+                    .unwrap();
+            } else {
+                let handles = Vec::from_iter(transaction.scan("T").unwrap().map(|(it, _)| it));
+                assert_eq!((handles.len() as u64, handles[0].id), (LEFT, first));
+                transaction.delete(handles[key as usize]).unwrap();
+            }
+            transaction.commit().map(drop)
+        };
+        (0..LEFT as i64).for_each(|key| change(key, true).unwrap());
+        let refusal = change(-1, true).unwrap_err();
+        assert!(matches!(refusal, CommitError::SegmentFull { .. }), "{refusal:?}");
+        assert!(refusal.to_string().contains("the most records"), "{refusal}");
+        change(7, false).unwrap();
+        change(-1, true).unwrap();
+        change(-2, true).unwrap_err();
     }
 }

@@ -117,8 +117,7 @@ impl Writer {
             // schema changes.
             return ceiling_bytes.max(live_bytes);
         }
-        // Under a limit of addresses the reserve is small, and a write set needs room in it too.
-        let ceiling_bytes = ceiling_bytes.min(self.room.reserved_bytes() / 2);
+        let ceiling_bytes = ceiling_bytes.min(self.room.addressed_bytes());
         ceiling_bytes.saturating_sub(live_bytes).max(live_bytes)
     }
 

@@ -165,7 +165,7 @@ fn an_emptying_restarts_only_the_conversion_of_its_class() {
 
 #[test]
 fn the_default_limit_follows_the_real_size_of_records() {
-    const HIGHEST_BYTES: u64 = (32 << 30) / 100 * 65;
+    const HIGHEST_BYTES: u64 = (1 << 40) / 100 * 65;
     let db = open(DatabaseParams::default().with_half_of_memory());
     let third_bytes = db.statistics().allowed_bytes as f64 / 0.65 * 2.0 / 3.0;
     fill(&db, "A", 250_000, 40);

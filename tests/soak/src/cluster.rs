@@ -96,7 +96,7 @@ impl Place {
                 listen: None,
                 host: 0,
                 folder: own.path().join(number.to_string()),
-                segment_bytes: (items * SEGMENT_BYTES_EACH + (256 << 20)).min(32 << 30),
+                segment_bytes: (items * SEGMENT_BYTES_EACH + (256 << 20)).min(1 << 40),
                 renames: false,
                 share_folder: None,
                 key: None,

@@ -140,7 +140,7 @@ pub(crate) const LONG: &[Part] = &[
             ..Inputs::NONE
         },
         system: &[tools::MKFS, tools::CHROMIUM, tools::REDIS, tools::IPROUTE2],
-        jobs: &[Job(Alone, "xtask rust slow")],
+        jobs: &[Job(Alone, "xtask rust slow"), Job(Alone, "xtask rust high")],
         ..USUAL
     },
     Part {

@@ -3,6 +3,7 @@
 //! The fast set is the tests of the product and the simulator, without those in a module named
 //! `slow`. It needs nothing but the crates. The slow set is all other tests.
 
+use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
@@ -33,6 +34,8 @@ const SOAK: &str = "quorate-soak";
 pub(crate) enum Set {
     Fast,
     Slow,
+    /// The tests of the store, of workers and of checkpoints, with the addresses of huge databases
+    High,
     /// The examples in the documentation
     Docs,
     /// The simulator, as it was built with the fast tests
@@ -56,9 +59,28 @@ pub(crate) fn run(set: &Set) -> Result<(), String> {
             tests.retain(|test| !is_fast(test, &short) && !APART.contains(&&*test.package));
             run_tests(tests, Duration::ZERO)
         }
+        Set::High => run_high(&short),
         Set::Docs => process::run(process::cargo(&["test", "--doc"]).args(crates::as_tested()?)),
         Set::Sim { args } => simulator::start(&runner::build_program(&short, SIMULATOR)?, args),
     }
+}
+
+/// Small segments begin just below 64 GiB and 1 TiB, so their objects stand on both sides.
+fn run_high(short: &[&Crate]) -> Result<(), String> {
+    const VARIABLE: &str = "QUORATE_FIRST_ADDRESS";
+    if std::env::var_os(VARIABLE).is_none() {
+        let xtask = std::env::current_exe().map_err(|error| error.to_string())?;
+        return [64_u64 << 30, 1 << 40].into_iter().try_for_each(|border| {
+            let first = (border - (16 << 10)).to_string();
+            process::run(Command::new(&xtask).args(["rust", "high"]).env(VARIABLE, first))
+        });
+    }
+    let has_subject = |test: &Test| {
+        ["worker", "checkpoint", "image"].iter().any(|subject| test.name.contains(subject))
+    };
+    let mut tests = runner::build(short)?;
+    tests.retain(|it| is_fast(it, short) && (it.package == "quorate-store" || has_subject(it)));
+    run_tests(tests, LIMIT)
 }
 
 pub(crate) fn has_fast_tests(one: &Crate) -> bool {

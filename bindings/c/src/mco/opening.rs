@@ -158,7 +158,7 @@ impl Plan {
             ));
         }
         let sized = |size: usize| {
-            let bytes = SEGMENT_PER_DEVICE * (size as u64).clamp(1 << 19, 16 << 30);
+            let bytes = SEGMENT_PER_DEVICE * (size as u64).clamp(1 << 19, 512 << 30);
             DatabaseParams::default().with_segment_size_bytes(bytes).with_growth()
         };
         options.database = match (&options.durability, params.disk_max_database_size) {

@@ -133,6 +133,11 @@ impl Replica {
         self.node.unmet().next().is_none() && self.node.last_seen_without(READS_EMPTYINGS).is_none()
     }
 
+    /// True unless each node has shown this process that it runs 0.4 or later.
+    pub fn may_have_node_before_0_4(&self) -> bool {
+        self.node.unmet().next().is_some() || self.node.last_seen_without(LEVEL_0_4).is_some()
+    }
+
     /// True if this node's write sets may reserve autoids.
     pub fn may_send_autoids(&self) -> bool {
         self.node.last_seen_without(READS_AUTOIDS).is_none()

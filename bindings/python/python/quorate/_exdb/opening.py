@@ -10,7 +10,7 @@ from .._errors import OpenError, ParameterError, UsageError
 from . import runtime
 
 #: The largest ``segment_size_bytes``. Room that is not used takes no memory.
-_SEGMENT_MAX = 32 << 30
+_SEGMENT_MAX = 1 << 40
 
 #: The percentage of the segment that records and indexes may fill.
 _SHARE_OF_DATA = 65
