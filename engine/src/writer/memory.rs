@@ -45,6 +45,8 @@ impl Writer {
         write_set: &WriteSet<'_>,
         others: u64,
     ) -> Result<(), Refusal> {
+        #[cfg(test)]
+        let others = others + tests::IMAGINED_RECORDS.get();
         let wanted = write_set.inserts.len() as u64 + others;
         let has_ids =
             |ClassId(class)| self.store.region(region).places_left(class as usize) >= wanted;
@@ -293,8 +295,15 @@ fn count(tables: &mut SmallVec<[(usize, u64); 4]>, ClassId(class): ClassId, reco
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests {
+    use std::cell::Cell;
+
     use super::*;
     use crate::{Access, CommitError, Database, DatabaseParams, Isolation};
+
+    thread_local! {
+        /// Records that count against the ids of each class, since no test can make billions.
+        pub(super) static IMAGINED_RECORDS: Cell<u64> = const { Cell::new(0) };
+    }
 
     #[test]
     fn a_class_takes_records_up_to_its_last_id_and_again_after_a_delete() {
@@ -302,8 +311,11 @@ mod tests {
         let ddl = "declare database d; class T { int8 k; unique hash<k> by_k; tree<k> sorted; };";
         let dictionary = Dictionary::parse(ddl).unwrap();
         let db = Database::open("last_ids", dictionary, DatabaseParams::default()).unwrap();
-        let first = u64::from(u32::MAX) - LEFT;
-        db.shared.writer.lock().store.region_mut(REPLICATED).set_places(0, first, 0);
+        // An emptied table gives out its highest ids first.
+        let end = u64::from(u32::MAX);
+        let first = end - LEFT;
+        db.shared.writer.lock().store.region_mut(REPLICATED).set_places(0, end, end - 1);
+        IMAGINED_RECORDS.set(first - 1);
         let mut connection = db.connect().unwrap();
         let mut change = |key: i64, is_insert| {
             let transaction = connection.begin(Access::ReadWrite, Isolation::Snapshot).unwrap();

@@ -112,7 +112,7 @@ fn a_read_that_hangs_holds_up_no_commit_and_gives_way_to_an_image() {
     let began = scene.mini.now();
     scene.commit(3);
     assert!(scene.mini.now() - began < settings(0, &RANKS).core.election_timeout);
-    assert_eq!(scene.mini.nodes[scene.leader].reads.len(), 1);
+    assert_eq!(scene.mini.nodes[scene.leader].log_reads.len(), 1);
     assert_eq!(scene.images_to_catch_up(), 1);
     scene.mini.nodes[scene.leader].holds_reads = false;
     scene.commit(1);

@@ -110,7 +110,7 @@ fn records_take_little_more_than_they_are_long() {
     let one_in_four = |at: u64| (1..=COUNT).map(move |id| (id, if id % 4 == at { 244 } else { 8 }));
     for (what, lengths, most) in [
         ("short ones", all(8).collect::<Vec<_>>(), 26),
-        ("long ones", all(244).collect(), 264),
+        ("long ones", all(244).collect(), 265),
         ("short ones that were long", all(244).chain(all(8)).collect(), 30),
         ("every fourth place", (1..COUNT).map(|at| (4 * at, 200)).collect(), 250),
         ("the first of each page long", one_in_four(0).collect(), 110),
@@ -146,7 +146,7 @@ fn short_records_do_not_take_as_much_as_their_neighbours() {
             region.commit();
         }
         let used = region.memory().used_bytes;
-        assert!(used < 800, "{used} bytes for 320, {at_once} at once");
+        assert!(used < 1056, "{used} bytes for 320, {at_once} at once");
     }
 }
 

@@ -465,7 +465,7 @@ impl Mini {
                 Output::Persist(persist) => this.persist(persist),
                 Output::Remember(memory) => this.remember(memory),
                 Output::Provenance(provenance) => this.provenance = provenance,
-                Output::ReadLog(read) => this.reads.push_back(read),
+                Output::ReadLog(read) => this.log_reads.push_back(read),
                 Output::Checkpoint(checkpoint) => this.checkpoints.push(checkpoint),
                 Output::Reborn { identity } => {
                     this.identity = identity;
@@ -494,7 +494,7 @@ impl Mini {
         while !self.hold_batches && self.run_batch(node) {}
         let this = &mut self.nodes[node];
         let is_reading = !this.holds_reads;
-        if let Some(read) = this.reads.pop_front_if(|_| is_reading) {
+        if let Some(read) = this.log_reads.pop_front_if(|_| is_reading) {
             let reader = this.storage.as_ref().unwrap().log_reader(&read).ok().flatten();
             let entries = reader.and_then(|it| it.read().ok()?).unwrap_or_default();
             self.step(node, Input::LogRead { token: read.token, entries });

@@ -64,7 +64,7 @@ pub struct MiniNode {
     pub(super) unstored: Option<Memory>,
     pub checkpoints: Vec<Checkpoint>,
     /// The reads of the log that wait, which they do only while `holds_reads` is set.
-    pub reads: VecDeque<quorate_cluster::replica::LogRead>,
+    pub log_reads: VecDeque<quorate_cluster::replica::LogRead>,
     pub holds_reads: bool,
     pub identity: Identity,
     pub replica: Replica,
@@ -159,7 +159,7 @@ impl MiniNode {
             stalled: false,
             unstored: None,
             checkpoints: Vec::new(),
-            reads: VecDeque::new(),
+            log_reads: VecDeque::new(),
             holds_reads: false,
             identity,
             replica,

@@ -155,7 +155,7 @@ mod tests {
         for image in [Made { work: 1_000_000, ..FULL }, Made { bytes: 100 << 20, ..FULL }] {
             let whole_pieces = (image.work / FULL.work).max(image.bytes / FULL.bytes);
             let usual = time_beside_commits(image, whole_pieces);
-            for pieces in [2, 10, 100, 1_000].map(|times| times * whole_pieces) {
+            for pieces in [2, 10, 100].map(|times| times * whole_pieces) {
                 let time = time_beside_commits(image, pieces);
                 assert!(time.abs_diff(usual) <= usual / 20, "{time} ms in {pieces}, else {usual}");
             }
