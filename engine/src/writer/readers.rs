@@ -39,7 +39,8 @@ pub(super) struct Readers {
 pub struct Pressure(Arc<AtomicBool>);
 
 impl Pressure {
-    /// True if old versions have filled a quarter of their room since the newest image began.
+    /// True if old versions have filled a quarter of their room since the newest image began,
+    /// or the schema has changed since.
     pub fn is_high(&self) -> bool {
         self.0.load(Ordering::Relaxed)
     }
@@ -67,6 +68,11 @@ impl Readers {
         Readers { is_alone, ended: 0, weighed: None, images, pressure }
     }
 
+    /// Tells the makers of images to hurry.
+    pub(super) fn press(&self) {
+        self.pressure.0.store(true, Ordering::Relaxed);
+    }
+
     /// For an image that begins now.
     pub(super) fn watch(&self) -> Pressure {
         self.pressure.0.store(false, Ordering::Relaxed);
@@ -90,7 +96,7 @@ impl Writer {
     fn look_at_readers(&mut self) -> bool {
         let limit_bytes = self.old_bytes_max();
         if self.store.old_bytes() > self.memory_bytes().saturating_sub(self.live_bytes()) / 4 {
-            self.readers.pressure.0.store(true, Ordering::Relaxed);
+            self.readers.press();
         }
         if self.store.old_bytes() > limit_bytes {
             // A reader may have paused just when it was asked to end.

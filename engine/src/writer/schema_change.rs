@@ -236,6 +236,7 @@ impl Writer {
             self.store.set_note(|| crate::workers::note_of(dictionary));
             all.apply(id);
         }
+        self.readers.press(); // an image that rests would keep the old tables for long
         self.store.clear_rubble(CLEARED_AT_SWITCH);
         self.store.do_upkeep(); // begins to give memory back, even if nothing was dropped
         self.assert_invariants();
