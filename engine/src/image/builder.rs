@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use quorate_schema::bytes::{Malformed, Reader};
 use quorate_schema::{ClassDef, Dictionary};
-use quorate_store::{Region, loading};
+use quorate_store::{CREATION_MAX, Region, loading};
 
 use self::filling::{Content, Part, fill};
 use super::class::{ClassBuilder, Sums};
@@ -317,7 +317,8 @@ impl ImageBuilder {
             return Err(ImageError::OtherDictionary);
         }
         self.root.index = Index(from.u64()?);
-        if self.root.index.0 == u64::MAX {
+        // Later commits need room for their creations too.
+        if self.root.index.0 > CREATION_MAX / 2 {
             return Err(from.malformed("an invalid log index").into());
         }
         self.objects_in_head = from.u64()?;

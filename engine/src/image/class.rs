@@ -27,7 +27,6 @@ use crate::elements::{self, keys_of};
 use crate::keys::{entry_bytes, key_of, record_bytes};
 use crate::store::KeyBytes;
 use crate::{Index, MemoryBudget};
-use quorate_store::CREATION_MAX;
 
 /// The sums over all classes, as `store` keeps them.
 #[derive(Clone, Copy, Debug, Default)]
@@ -154,8 +153,7 @@ impl ClassBuilder {
             let (id, creation) = (from.u64()?, from.u64()?);
             let image = from.bytes()?;
             let in_order = id >= self.least && id < self.next_id;
-            if !in_order || self.is_free(id) || !(1..=upto.0.min(CREATION_MAX)).contains(&creation)
-            {
+            if !in_order || self.is_free(id) || !(1..=upto.0).contains(&creation) {
                 return Err(from.malformed("a record out of order"));
             }
             // Skipped places are free, so they cannot outnumber the free places, even with a forged

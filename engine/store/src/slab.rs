@@ -616,7 +616,8 @@ mod tests {
                 let end = at + u64::from(taken_by(units));
                 prop_assert!(at >= FIRST && end <= slab.opened_units());
                 let before = objects.range(..end).next_back();
-                prop_assert!(before.is_none_or(|(at2, units)| at2 + u64::from(taken_by(*units)) <= at));
+                let before_end = before.map_or(0, |(at, units)| at + u64::from(taken_by(*units)));
+                prop_assert!(before_end <= at);
                 objects.insert(at, units);
             }
             let used: u64 = objects.values().map(|units| u64::from(taken_by(*units))).sum();

@@ -1,4 +1,4 @@
-//! A zone of the pool: free memory as one bit for each unit, so that neighbours are joined by themselves.
+//! A zone of the pool: free memory as one bit for each unit, so that neighbours join by themselves.
 //!
 //! A *run* is a range of free units. A binary tree over chunks of the bitmap knows the longest run
 //! below each of its nodes, and the runs at both ends. So the lowest run of any length is found in
