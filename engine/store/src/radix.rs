@@ -1,8 +1,8 @@
 //! Numbers by number: a tree of 64 ways that finds the place of a number from its bits.
 //!
-//! The table of pages of records is one (number to address), and `numbers` holds ids in one, such as
-//! the stack of free places. A node has no header that readers need, so a lookup touches one line a
-//! level, and of a million entries only the last level misses the cache.
+//! The table of pages of records is one (number to address), and `numbers` holds ids in one, such
+//! as the stack of free places. A node has no header that readers need, so a lookup touches one
+//! line a level, and of a million entries only the last level misses the cache.
 //!
 //! [`Radix::remove`] frees the nodes that become empty, so a walk costs what is there now. The
 //! number of levels never falls. Invariant: an absent key reads as 0, with or without a node.

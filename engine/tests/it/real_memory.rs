@@ -203,7 +203,11 @@ mod slow {
                 applier.switch_schema_standalone(applier.dictionary_digest(), &wider).unwrap();
                 eventually("the old copy is gone", || resident() - before < bytes + bytes / 5);
                 let own = db.statistics().resident_bytes;
-                assert!(own.abs_diff(resident() - before) < bytes / 8, "it counts {own} bytes");
+                let real = resident() - before;
+                let counts = format!("it counts {own} of {real} bytes, for {bytes} of data");
+                assert!(own < bytes + bytes / 5 && real < own + bytes / 8, "{counts}");
+                // A hole unmaps all of its huge page, so the system shows too little shared memory.
+                assert!(is_shared || own < real + bytes / 8, "{counts}");
                 fill(&db, "B", 100_000, 480);
                 db.check().unwrap();
             }

@@ -155,6 +155,7 @@ mod slow {
             let leader = mini.leader().unwrap();
             let (ill, other) = ((leader + 1) % 3, (leader + 2) % 3);
             mini.nodes[ill].stalled = true;
+            mini.nodes[leader].holds_reads = true; // or the leader's log would spare the state
             let mut number = 0;
             while mini.nodes[ill].replica.counters().images_installed == 0 {
                 number += 1;

@@ -42,7 +42,7 @@ pub use answer::Answer;
 pub(crate) const NAMES_MAX: usize = 1 << 16;
 
 /// The greatest log index that is accepted, so that counting on from it never overflows.
-pub const INDEX_MAX: Index = Index((1 << 55) - 1);
+pub const INDEX_MAX: Index = Index(u64::MAX >> 1);
 
 /// A message from a guest to its node.
 #[derive(Clone, Debug, PartialEq, Eq)]
