@@ -195,7 +195,7 @@ pub use quorate_cluster::{
 
 // For the crates that are built on this one.
 #[doc(hidden)]
-pub use quorate_cluster::{Commit, NodeLog, NodeLogError};
+pub use quorate_cluster::{Commit, NodeLog, NodeLogError, ReservedCommit};
 #[doc(hidden)]
 pub use quorate_cluster::{ConnectionSlot, OwnerSlots, SlotError, SlotRequest, SlotTable, Welcome};
 #[doc(hidden)]
@@ -203,7 +203,9 @@ pub use quorate_cluster::{LOCK_SERVICE, LeaderLock, LockError, LockHolder, LockS
 #[doc(hidden)]
 pub use quorate_cluster::{NodePosition, NodeSchema, StatementInfo, arbiter};
 #[doc(hidden)]
-pub use quorate_engine::{GapCount, Remedy, Written, classes_to_read, message, released_texts};
+pub use quorate_engine::{
+    GapCount, Remedy, Written, classes_to_read, dictionary_digest, message, released_texts,
+};
 #[doc(hidden)]
 pub use {
     quorate_cluster::printable, quorate_engine::MemoryBudget, quorate_engine::MultiplyHasher,

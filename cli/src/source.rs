@@ -7,14 +7,15 @@ use std::env;
 use std::fs::{self, File};
 use std::io::{ErrorKind, Read as _};
 use std::path::{Path, PathBuf};
+use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use clap::Args;
 use quorate::doctor::{self, DoctorError};
 use quorate::{
-    AttachOptions, Database, DatabaseParams, Dictionary, DurableError, GuestError, GuestOptions,
-    Key, OpenError, Options, RestoreError,
+    AttachOptions, Canceller, Database, DatabaseParams, Dictionary, DurableError, GuestError,
+    GuestOptions, Key, OpenError, Options, RestoreError,
 };
 
 use crate::failure::{Failure, USAGE};
@@ -321,6 +322,22 @@ fn visit(
     let database = visited.map_err(Failure::new)?;
     catch_up(&database).inspect(|why| warn_of_lag(why));
     Ok(database)
+}
+
+/// Another guest of the same node. Ctrl-C ends the wait for its data, even if it is being caught.
+pub(crate) fn copy_beside(guest: &Database, options: GuestOptions) -> Result<Database, Failure> {
+    const LOOK: Duration = Duration::from_millis(50);
+    let address = guest.guest_status().map(|status| status.address).unwrap_or_default();
+    let canceller = Canceller::default();
+    let options = options.with_canceller(canceller.clone());
+    let (_is_visiting, has_ended) = mpsc::channel::<()>();
+    let watch = move || {
+        while has_ended.recv_timeout(LOOK) == Err(RecvTimeoutError::Timeout) {
+            crate::interrupt::is_raised().then(|| canceller.cancel());
+        }
+    };
+    std::thread::Builder::new().spawn(watch).map_err(Failure::new)?;
+    Database::visit(&address, options).map_err(Failure::new)
 }
 
 /// A command must see the writes of the command before it, even through another node. Returns the

@@ -69,7 +69,7 @@ pub use database::{
     Cluster, Connection, Database, ListenerHandle, OpenError, Options, StoppedNode,
 };
 #[doc(hidden)]
-pub use database::{Commit, NodeLog, NodeLogError};
+pub use database::{Commit, NodeLog, NodeLogError, ReservedCommit};
 #[doc(hidden)]
 pub use database::{LeaderLock, LockError, LockStatus};
 pub use epoch::Epoch;

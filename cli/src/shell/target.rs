@@ -1,19 +1,13 @@
 //! The database of a console, and the copy that a guest without records fetches when it needs one.
 
 use std::cell::OnceCell;
-use std::sync::mpsc::{self, RecvTimeoutError};
-use std::thread;
-use std::time::Duration;
 
-use quorate::{Canceller, Database, Freshness};
+use quorate::{Database, Freshness};
 
 use super::file;
 use crate::failure::Failure;
 use crate::source::{self, FRESH_LIMIT, Opened, Source};
-use crate::{interrupt, sqlite, statements};
-
-/// The time between two looks for Ctrl-C while the data is copied.
-const LOOK: Duration = Duration::from_millis(50);
+use crate::{sqlite, statements};
 
 pub(super) struct Target {
     /// With `remote`, a guest that holds only the schema.
@@ -74,18 +68,8 @@ impl Target {
             return Ok(copy);
         }
         let Opened { database, description, read_only } = &self.opened;
-        let address = database.guest_status().map(|status| status.address).unwrap_or_default();
-        let canceller = Canceller::default();
         let options = remote.node.guest_options()?.with_read_only(read_only.is_some());
-        let options = options.with_canceller(canceller.clone());
-        let (_is_visiting, has_ended) = mpsc::channel::<()>();
-        let watch = move || {
-            while has_ended.recv_timeout(LOOK) == Err(RecvTimeoutError::Timeout) {
-                interrupt::is_raised().then(|| canceller.cancel());
-            }
-        };
-        thread::Builder::new().spawn(watch).map_err(Failure::new)?;
-        let visited = Database::visit(&address, options).map_err(Failure::new)?;
+        let visited = source::copy_beside(database, options)?;
         let description = description.clone();
         let copy = Opened { database: visited, description, read_only: *read_only };
         Ok(remote.copy.get_or_init(|| copy))

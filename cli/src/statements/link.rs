@@ -69,7 +69,18 @@ impl<'d> Link<'d> {
         may_open: bool,
         is_cancelled: &dyn Fn() -> bool,
     ) -> Result<(Reply, Vec<u8>), Loss> {
-        let order = wire::encode(order, text.as_bytes());
+        self.exchange_bytes(order, text.as_bytes(), may_open, is_cancelled)
+    }
+
+    /// As [`Link::exchange`], for an order whose tail is no statement.
+    pub(crate) fn exchange_bytes(
+        &mut self,
+        order: &Order,
+        tail: &[u8],
+        may_open: bool,
+        is_cancelled: &dyn Fn() -> bool,
+    ) -> Result<(Reply, Vec<u8>), Loss> {
+        let order = wire::encode(order, tail);
         let reply = self.exchange_pieces(&order, may_open, is_cancelled).and_then(|mut message| {
             let (reply, rows) = wire::decode(&message).ok_or_else(Loss::senseless)?;
             message.drain(..message.len() - rows.len());

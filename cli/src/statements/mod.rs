@@ -8,12 +8,13 @@
 //! The command is a guest that holds only the schema. Its `link` sends numbered requests, and the
 //! node's `pool` keeps one session for it. A session has a thread only while it works on an order:
 //! between two batches of rows it is parked. `wire` has the messages, and `timer` the time limit.
+//! Imports and exports use the same sessions, for the steps in `records`.
 //!
 //! Invariants:
 //!
 //! * A request may arrive twice. The pool obeys a number once, and repeats its answer.
-//! * Only [`Step::Commit`] commits, and only with the ticket that the session has just given out.
-//!   So a write runs at most once, and after the loss of any other order nothing was written.
+//! * Only a step named `Commit` commits, and only with the ticket that the session has just given
+//!   out. So a write runs at most once, and after the loss of any other order nothing was written.
 //! * A session ends with its client's connection, and so with the client's rights.
 //! * The threads that serve connections only queue orders and pass pieces on.
 //!
@@ -21,6 +22,7 @@
 
 mod link;
 mod pool;
+pub(crate) mod records;
 mod runner;
 mod slot;
 #[cfg(test)]
@@ -39,9 +41,9 @@ use tracing::warn;
 pub(crate) use link::{Link, Loss, greet};
 use pool::Pool;
 use timer::Timers;
-pub(crate) use wire::{Cause, End, Order, Problem, Rows, Spelling, State, Step};
+pub(crate) use wire::{Cause, End, Order, Problem, Rows, Spelling, State, Step, decode, encode};
 
-/// The name of the service. Other messages need another name.
+/// The name of the service. A new [`Step`] needs no other, since a node refuses those it lacks.
 const SERVICE: &str = "quorate sql 1";
 
 /// The limits of a node's service.

@@ -13,6 +13,7 @@ use quorate::{Client, CommitError, Database};
 use quorate_sql::{Allowance, Carried, Error, ErrorKind, Session, SqlValue, StatementKind};
 use quorate_sqlite::{CLASSES, Files};
 
+use super::records::{self, Held};
 use super::timer::Timer;
 use super::wire::{self, Cause, End, Order, Problem, Reply, Rows, Spelling, State, Step};
 
@@ -55,6 +56,8 @@ struct Work {
     warnings: Arc<Mutex<Vec<String>>>,
     /// The statement that waits for [`Step::Commit`], with its ticket.
     unconfirmed: Option<(u64, String)>,
+    /// The transaction of an import or export, for the next order.
+    held: Option<Held>,
     has_cursor: bool,
 }
 
@@ -86,6 +89,7 @@ impl Runner {
             session: None,
             warnings: Arc::default(),
             unconfirmed: None,
+            held: None,
             has_cursor: false,
         };
         Runner { allowance: Allowance::default(), work }
@@ -95,7 +99,8 @@ impl Runner {
     pub(super) fn perform(&mut self, task: Task) -> Vec<u8> {
         let reply = self.allowance.within(|| self.work.perform(task));
         let unconfirmed = self.work.unconfirmed.as_ref().map_or(0, |(_, text)| text.len());
-        self.allowance.hold(reply.len() + unconfirmed);
+        let held = self.work.held.as_ref().map_or(0, Held::bytes);
+        self.allowance.hold(reply.len() + unconfirmed + held);
         reply
     }
 
@@ -107,7 +112,8 @@ impl Runner {
     /// True in a transaction, and in the middle of a statement.
     pub(super) fn is_unfinished(&self) -> bool {
         let work = &self.work;
-        work.has_cursor || work.unconfirmed.is_some() || work.state().is_in_transaction
+        let awaits_order = work.unconfirmed.is_some() || work.held.is_some();
+        work.has_cursor || awaits_order || work.state().is_in_transaction
     }
 
     pub(super) fn has_temporary(&self) -> bool {
@@ -117,10 +123,10 @@ impl Runner {
 
 impl Work {
     fn perform(&mut self, task: Task) -> Vec<u8> {
-        let unconfirmed = self.unconfirmed.take();
+        let left = (self.unconfirmed.take(), self.held.take());
         let mut draft = Draft::default();
         let end = match task {
-            Task::Obey(order, limit) => self.obey(&order, limit, unconfirmed, &mut draft),
+            Task::Obey(order, limit) => self.obey(&order, limit, left, &mut draft),
             Task::Refuse(problem) => Err(problem),
         };
         let end = end.unwrap_or_else(End::Failed);
@@ -154,7 +160,7 @@ impl Work {
         &mut self,
         order: &[u8],
         limit: Duration,
-        unconfirmed: Option<(u64, String)>,
+        (unconfirmed, held): (Option<(u64, String)>, Option<Held>),
         draft: &mut Draft,
     ) -> Result<End, Problem> {
         let senseless = || Problem::new(Cause::Other, "nothing was run: invalid request");
@@ -202,6 +208,12 @@ impl Work {
             Step::Fetch => session.resume().and_then(|rows| draft.fill(rows)).map_err(failed),
             Step::Close => Ok(End::Done),
             Step::Survey => self.survey(&mut draft.rows).map(|()| End::Done),
+            Step::Records(step) => {
+                let user = (&self.database, &self.client);
+                let (end, held) = records::obey(user, (step, tail), held, &mut draft.rows)?;
+                self.held = held;
+                Ok(end)
+            }
         }
     }
 

@@ -10,6 +10,8 @@ use quorate_sql::{Carried, ErrorKind, SqlValue};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use super::records::RecordStep;
+
 /// The longest tail of a request or an answer.
 pub(super) const PIECE_BYTES: usize = quorate::CALL_BYTES_MAX / 2;
 
@@ -74,9 +76,13 @@ pub(crate) struct Order {
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub(crate) enum Step {
     /// Runs the statement in the tail, unless it may commit.
-    Run { is_read_only: bool },
+    Run {
+        is_read_only: bool,
+    },
     /// Runs the statement that was answered with [`End::Confirm`].
-    Commit { ticket: u64 },
+    Commit {
+        ticket: u64,
+    },
     /// Asks for the next rows.
     Fetch,
     /// Ends a query whose other rows are not wanted.
@@ -84,6 +90,7 @@ pub(crate) enum Step {
     /// Asks for a row with the name and the count of each class, and one with the name and `NULL`
     /// for each SQLite file.
     Survey,
+    Records(RecordStep),
 }
 
 /// The result of an order. Its tail has [`Rows`].
@@ -283,7 +290,7 @@ impl<'b> Rows<'b> {
     }
 }
 
-pub(super) fn encode(head: &impl Serialize, tail: &[u8]) -> Vec<u8> {
+pub(crate) fn encode(head: &impl Serialize, tail: &[u8]) -> Vec<u8> {
     let head = serde_json::to_vec(head).expect("a tree of names, texts and numbers is JSON");
     let mut message = Writer::with_capacity(4 + head.len() + tail.len());
     message.bytes(&head);
@@ -292,7 +299,7 @@ pub(super) fn encode(head: &impl Serialize, tail: &[u8]) -> Vec<u8> {
 }
 
 /// The head and the tail; none if the bytes are no such message.
-pub(super) fn decode<Head: DeserializeOwned>(message: &[u8]) -> Option<(Head, &[u8])> {
+pub(crate) fn decode<Head: DeserializeOwned>(message: &[u8]) -> Option<(Head, &[u8])> {
     let mut reader = Reader::new(message);
     let head = serde_json::from_slice(reader.bytes().ok()?).ok()?;
     Some((head, &message[reader.offset()..]))

@@ -2,8 +2,11 @@
 
 use clap::Args;
 use quorate::Database;
-use quorate::schema::{ClassDef, Type};
 
+use super::at_node::AtNode;
+use super::export::{export_at_node, order_of};
+use super::import::Imported;
+use super::is_streamed;
 use super::options::{ExportOptions, ImportOptions};
 use crate::failure::{Failure, status};
 use crate::source::{self, Source, unnamed};
@@ -42,14 +45,16 @@ pub(crate) fn import(ImportCommand { options, source }: &ImportCommand) -> u8 {
     if let Err(failure) = source::expect_no_sqlite(&options.file) {
         return failure.show();
     }
-    status(destination(source, options).and_then(|database| {
-        interrupt::catch(false);
-        import_and_tell(&database, options, false)
-    }))
+    status(run_import(source, options))
 }
 
-/// Of a cluster, only the table of the import is fetched, unless it may refer to others.
-fn destination(source: &Source, options: &ImportOptions) -> Result<Database, Failure> {
+/// Of a cluster, no more than the table of the import is fetched, unless it may refer to others.
+fn run_import(source: &Source, options: &ImportOptions) -> Result<(), Failure> {
+    let run = |database: &Database, node: Option<&AtNode<'_>>| {
+        interrupt::catch(false);
+        tell(&super::import::import(database, node, options)?, false);
+        Ok(())
+    };
     source.expect_no_idle_key()?;
     let mut source = source.clone();
     let is_guest = source.db.is_none() && source.attach.is_none() && !source.read_only;
@@ -58,30 +63,30 @@ fn destination(source: &Source, options: &ImportOptions) -> Result<Database, Fai
         let visit = |options| Database::visit(&address, options).map_err(Failure::new);
         let empty = visit(guest.clone().with_classes([""; 0]))?;
         source::catch_up(&empty); // without a quorum the import fails later, and says why
-        let table = super::import::table_name(empty.dictionary(), options).unwrap_or_default();
-        let is_alone = empty.dictionary().class_by_name(&table).map(stands_alone);
+        let dictionary = empty.dictionary();
+        let table = super::import::table_name(dictionary, options).unwrap_or_default();
+        let is_alone = dictionary.class_by_name(&table).map(|it| is_streamed(dictionary, it));
+        let is_remote = source.schema.is_none() && source.classes.is_empty();
+        if is_remote
+            && is_alone != Some(false)
+            && let Some(node) = AtNode::of(&empty, &source.node, false)
+        {
+            return run(&empty, Some(&node));
+        }
         drop(empty);
         match is_alone {
-            None => return visit(guest.with_coming_class(&table)),
+            None => return run(&visit(guest.with_coming_class(&table))?, None),
             Some(true) => source.classes.push(table),
             Some(false) => {}
         }
     }
     let opened = source::open(&source)?;
     opened.expect_writable()?;
-    Ok(opened.database)
+    run(&opened.database, None)
 }
 
-/// True if the records of a class refer to no others.
-fn stands_alone(class: &ClassDef) -> bool {
-    let may_refer = |ty: &Type| {
-        matches!(ty, Type::Ref(_) | Type::Struct(_) | Type::Vector(_) | Type::Array(..))
-    };
-    !class.fields.iter().any(|field| may_refer(&field.ty))
-}
-
-/// Of a cluster, only the table of the export is fetched, unless it may refer to others.
-fn origin(source: &Source, options: &ExportOptions) -> Result<Database, Failure> {
+/// Of a cluster, no more than the table of the export is fetched, unless it may refer to others.
+fn run_export(source: &Source, options: &ExportOptions) -> Result<Option<String>, Failure> {
     source.expect_no_idle_key()?;
     let mut source = Source { read_only: true, ..source.clone() };
     let is_local = source.db.is_some() || source.attach.is_some() || source.schema.is_some();
@@ -91,16 +96,25 @@ fn origin(source: &Source, options: &ExportOptions) -> Result<Database, Failure>
     {
         let guest = source.node.guest_options()?.with_read_only(true).with_classes([""; 0]);
         let empty = Database::visit(&address, guest).map_err(Failure::new)?;
-        if super::class_named(empty.dictionary(), &options.table).is_none() {
-            // The table may just have been made through another node.
-            source::catch_up(&empty).inspect(|why| source::warn_of_lag(why));
-        }
-        let class = super::table(empty.dictionary(), &options.table).map_err(Failure::new)?;
-        if stands_alone(class) && !class.local {
+        let lag = source::catch_up(&empty);
+        let warn = || lag.iter().for_each(|why| source::warn_of_lag(why));
+        let dictionary = empty.dictionary();
+        let class = super::table(dictionary, &options.table);
+        let class = class.inspect_err(|_| warn()).map_err(Failure::new)?;
+        if is_streamed(dictionary, class) {
+            if order_of(dictionary, class).is_none()
+                && let Some(node) = AtNode::of(&empty, &source.node, true)
+            {
+                warn();
+                interrupt::catch(false);
+                return export_at_node(&empty, &node, &class.name, options);
+            }
             source.classes.push(class.name.clone());
         }
     }
-    Ok(source::open(&source)?.database)
+    let database = source::open(&source)?.database;
+    interrupt::catch(false);
+    super::export::export(&database, options)
 }
 
 /// Among the results of a script the summary is `aside`, on standard error.
@@ -109,15 +123,14 @@ pub(crate) fn import_and_tell(
     options: &ImportOptions,
     aside: bool,
 ) -> Result<(), Failure> {
-    let imported = super::import::import(database, options)?;
+    tell(&super::import::import(database, None, options)?, aside);
+    Ok(())
+}
+
+fn tell(imported: &Imported, aside: bool) {
     imported.notes.iter().for_each(|note| output::note(&fitted(&format!("note: {note}"))));
     let summary = fitted(&imported.summary);
-    if aside {
-        output::note(&summary)
-    } else {
-        output::line(&summary)
-    }
-    Ok(())
+    if aside { output::note(&summary) } else { output::line(&summary) }
 }
 
 /// Runs `quorate export`.
@@ -125,11 +138,7 @@ pub(crate) fn export(ExportCommand { options, source }: &ExportCommand) -> u8 {
     if !source::is_named(source) {
         return unnamed("--db PATH, --attach NAME or --node ADDR");
     }
-    status(origin(source, options).and_then(|database| {
-        interrupt::catch(false);
-        super::export::export(&database, options)?.inspect(|told| output::line(told));
-        Ok(())
-    }))
+    status(run_export(source, options).map(|told| told.iter().for_each(|it| output::line(it))))
 }
 
 pub(crate) const IMPORT_HELP: &str = "\

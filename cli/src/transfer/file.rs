@@ -1,6 +1,6 @@
 //! A file to import as rows and columns, whether it is CSV or JSON.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
 
 use indicatif::ProgressBar;
 use quorate::message::Message;
@@ -124,7 +124,7 @@ impl<'o> File<'o> {
             }
         };
         let bar = progress(phase, self.input.size_bytes, self.options.quiet);
-        Ok(Rows { file: self, reader, bar })
+        Ok(Rows { file: self, reader, bar, put_back: VecDeque::new(), has_ended: false })
     }
 
     /// Checks that the cells of a row stand under the header.
@@ -232,6 +232,8 @@ pub(super) struct Rows<'f> {
     file: &'f File<'f>,
     reader: Reader<'f>,
     pub(super) bar: ProgressBar,
+    put_back: VecDeque<Row>,
+    has_ended: bool,
 }
 
 enum Reader<'f> {
@@ -242,8 +244,13 @@ enum Reader<'f> {
 impl Rows<'_> {
     /// The next row among the lines that were asked for. Cells that `--null` names are null.
     pub(super) fn next(&mut self) -> Result<Option<Row>, String> {
+        if let Some(row) = self.put_back.pop_front() {
+            return Ok(Some(row));
+        }
         let options = self.file.options;
-        while let Some(mut row) = self.read()? {
+        while !self.has_ended
+            && let Some(mut row) = self.read()?
+        {
             interrupt::check()?;
             if options.to_line.is_some_and(|last| row.line > last) {
                 break;
@@ -261,7 +268,13 @@ impl Rows<'_> {
             }
             return Ok(Some(row));
         }
+        self.has_ended = true;
         Ok(None)
+    }
+
+    /// Makes the rows that were read last come again.
+    pub(super) fn put_back(&mut self, rows: Vec<Row>) {
+        self.put_back.extend(rows);
     }
 
     /// The first line so far that was passed over although it may be a row of nulls.

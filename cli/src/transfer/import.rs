@@ -7,6 +7,7 @@ use std::path::Path;
 use quorate::schema::{ClassDef, FieldDef, IndexDef, TextType, Type};
 use quorate::{Database, Dictionary};
 
+use super::at_node::AtNode;
 use super::datum::cited;
 use super::file::File;
 use super::load::{Load, Target};
@@ -29,8 +30,13 @@ pub(crate) struct Imported {
     pub(crate) notes: Vec<String>,
 }
 
-/// Imports a file. A failure says which rows were written.
-pub(crate) fn import(database: &Database, options: &ImportOptions) -> Result<Imported, Failure> {
+/// Imports a file. A failure says which rows were written. With `node`, the database holds only the
+/// schema.
+pub(super) fn import(
+    database: &Database,
+    node: Option<&AtNode<'_>>,
+    options: &ImportOptions,
+) -> Result<Imported, Failure> {
     let is_piped = options.file == Path::new("-");
     let name = if is_piped { "standard input".into() } else { options.file.to_string_lossy() };
     let refused = |why: String| Failure::new(format!("{name}: {why}\nNothing was written."));
@@ -42,7 +48,8 @@ pub(crate) fn import(database: &Database, options: &ImportOptions) -> Result<Imp
     let fields: Vec<&str> = declared.iter().map(|field| &*field.name).collect();
     let mut notes = Vec::new();
     let file = File::open(options, &fields, &mut notes).map_err(refused)?;
-    let keeps_autoids = class.is_some_and(|class| keeps_autoids(database, class, options));
+    let keeps_autoids = class.map_or(Ok(false), |it| keeps_autoids(database, node, it, options));
+    let keeps_autoids = keeps_autoids.map_err(|failure| refused(failure.message))?;
     let (planned, size) =
         plan(&file, dictionary, class, &declared, keeps_autoids, options, &mut notes)
             .map_err(refused)?;
@@ -59,7 +66,7 @@ pub(crate) fn import(database: &Database, options: &ImportOptions) -> Result<Imp
     }
     let targets = planned.into_iter().map(|(target, _)| target).collect();
     let load = Load { database, file: &file, table: &table, targets, options };
-    let (written, skipped) = load.run(size, class.is_some()).map_err(|mut failure| {
+    let (written, skipped) = load.run(node, size, class.is_some()).map_err(|mut failure| {
         let created =
             if class.is_none() { format!(" The table {table} was created.") } else { "".into() };
         failure.message = format!("{name}: {}{created}", failure.message);
@@ -94,12 +101,20 @@ pub(super) fn table_name(
 
 /// True if the rows keep the autoids of the file, which other tables may name. Rows that are added
 /// to others get new ones, unless the user says otherwise.
-fn keeps_autoids(database: &Database, class: &ClassDef, options: &ImportOptions) -> bool {
+fn keeps_autoids(
+    database: &Database,
+    node: Option<&AtNode<'_>>,
+    class: &ClassDef,
+    options: &ImportOptions,
+) -> Result<bool, Failure> {
     let is_on_autoid = |index: &IndexDef| {
         index.unique && matches!(&index.parts[..], [part] if Some(part.path[0]) == class.autoid)
     };
-    options.keep_autoids
-        || (class.indexes.iter().any(is_on_autoid) && is_empty(database, &class.name) == Some(true))
+    if options.keep_autoids || !class.indexes.iter().any(is_on_autoid) {
+        return Ok(options.keep_autoids);
+    }
+    let counted = node.map_or(Ok(Err(database)), |node| node.count(&class.name))?;
+    Ok(counted.map_or_else(|copy| is_empty(copy, &class.name) == Some(true), |count| count == 0))
 }
 
 /// The columns to import, and the size of the rows.

@@ -3,17 +3,20 @@
 //! A small file is one transaction. A larger file is several, so its values are all checked first,
 //! and a failure after that must say which rows stay and where to go on.
 
+mod remote;
+
 use indicatif::ProgressBar;
 use quorate::message::Message;
-use quorate::released_texts::autoid_cause;
-use quorate::schema::{ClassDef, FieldDef, RecordRef, TextType, Type};
+use quorate::schema::{ClassDef, FieldDef, FieldId, RecordRef, TextType, Type};
 use quorate::{
-    Access, CommitError, Connection, Database, Dictionary, Error, Handle, Isolation, Transaction,
-    Value, ValueError,
+    Access, CommitError, Connection, Database, Dictionary, Handle, Isolation, Transaction, Value,
+    ValueError,
 };
 
+use super::at_node::AtNode;
 use super::datum::Datum;
 use super::file::{File, Rows};
+use super::insert::{BadRow, Inserter, at_line};
 use super::options::ImportOptions;
 use super::survey::Size;
 use super::values::{self, Style};
@@ -27,6 +30,8 @@ const BATCH_BYTES: usize = 8 << 20;
 
 /// More bad rows than these are counted and not named.
 const NAMED_ROWS: u64 = 20;
+
+const CHANGED: &str = "the table was changed during the import";
 
 /// A column that goes into a field.
 pub(super) struct Target {
@@ -64,6 +69,7 @@ struct State {
 /// A target with its field.
 struct Bound<'a> {
     target: &'a Target,
+    id: FieldId,
     field: &'a FieldDef,
     /// The field was declared `NUMERIC` or `DECIMAL`, and so rounds nothing.
     is_exact: bool,
@@ -75,8 +81,14 @@ struct Bound<'a> {
 type Fields<'a> = Vec<Bound<'a>>;
 
 impl Load<'_> {
-    /// Writes the rows of the file. Gives how many were written and how many left out.
-    pub(super) fn run(&self, size: Size, needs_check: bool) -> Result<(u64, u64), Failure> {
+    /// Writes the rows of the file. Gives how many were written and how many left out. With
+    /// `node`, the database holds only the schema.
+    pub(super) fn run(
+        &self,
+        node: Option<&AtNode<'_>>,
+        size: Size,
+        needs_check: bool,
+    ) -> Result<(u64, u64), Failure> {
         let mut state = State::default();
         let is_large = size.rows > BATCH_ROWS || size.bytes >= BATCH_BYTES;
         let needs_check = needs_check && is_large && !self.options.skip_bad_rows;
@@ -86,6 +98,11 @@ impl Load<'_> {
                     self.check(&mut own)?;
                 }
                 let mut rows = self.file.rows("writing")?;
+                if let Some(node) = node {
+                    let copy = self.at_node(node, &mut own, &mut rows, &mut state)?;
+                    let Some(copy) = copy else { return Ok(()) };
+                    own = copy.connect().map_err(|error| error.to_string())?;
+                }
                 while !state.is_read || !state.links.is_empty() {
                     self.batch(&mut own, &mut rows, &mut state)?;
                 }
@@ -100,18 +117,22 @@ impl Load<'_> {
         }
     }
 
+    fn class<'t>(&self, transaction: &Transaction<'t>) -> Result<&'t ClassDef, &'static str> {
+        transaction.dictionary().class_by_name(self.table).ok_or(CHANGED)
+    }
+
     /// The plain fields, and the fields that refer to the table itself.
     fn fields<'t>(&'t self, transaction: &Transaction<'t>) -> Result<[Fields<'t>; 2], String> {
         let dictionary = transaction.dictionary();
-        let changed = "the table was changed during the import";
-        let class = dictionary.class_by_name(self.table).ok_or(changed)?;
+        let class = self.class(transaction)?;
         let mut fields = [Vec::new(), Vec::new()];
         for target in &self.targets {
-            let (id, field) = class.field(&target.field).ok_or(changed)?;
-            let is_link = values::refers_to(dictionary, &field.ty, class.id);
+            let (id, field) = class.field(&target.field).ok_or(CHANGED)?;
+            let is_link = values::refers_to(dictionary, &field.ty, Some(class.id));
             let is_exact = dictionary.is_numeric(class, id);
             fields[usize::from(is_link)].push(Bound {
                 target,
+                id,
                 field,
                 is_exact,
                 is_address: is_address(dictionary, class, field),
@@ -126,12 +147,12 @@ impl Load<'_> {
         transaction: &Transaction<'_>,
         fields: &Fields<'f>,
         row: &Row,
-        key: Option<&Key<'_>>,
+        key: Option<&FieldDef>,
     ) -> Result<Vec<(&'f str, Value)>, Message> {
         let empty = Datum::Cell { text: String::new(), is_quoted: false };
-        let value = |&Bound { target, field, is_exact, is_address, text_type }: &Bound<'f>| {
+        let value = |&Bound { target, field, is_exact, is_address, text_type, .. }: &Bound<'f>| {
             let datum = row.cells.get(target.column).unwrap_or(&empty);
-            let is_key = key.is_some_and(|key| key.field.name == field.name);
+            let is_key = key.is_some_and(|key| key.name == field.name);
             if (is_key || field.ty == Type::Autoid) && values::is_empty(field, datum) {
                 return Ok((field.name.as_str(), Value::Null));
             }
@@ -155,14 +176,13 @@ impl Load<'_> {
         let begun = connection.begin(Access::ReadOnly, Isolation::Snapshot);
         let transaction = begun.map_err(|error| error.to_string())?;
         let [plain, _] = self.fields(&transaction)?;
-        let key = Key::of(&transaction, self.table)?;
-        let dictionary = transaction.dictionary();
-        let class = dictionary.class_by_name(self.table);
-        let checked = class.filter(|class| class.indexes.iter().any(|it| !dictionary.is_plain(it)));
+        let (dictionary, class) = (transaction.dictionary(), self.class(&transaction)?);
+        let key = numbered(class).map(|(_, field)| field);
+        let checks_keys = class.indexes.iter().any(|index| !dictionary.is_plain(index));
         let mut rows = self.file.rows("checking")?;
         while let Some(row) = rows.next()? {
-            let values = self.values(&transaction, &plain, &row, key.as_ref())?;
-            if let Some(class) = checked {
+            let values = self.values(&transaction, &plain, &row, key)?;
+            if checks_keys {
                 check_keys(dictionary, class, &values)
                     .map_err(|why| format!("line {}: {why}", row.line))?;
             }
@@ -180,8 +200,10 @@ impl Load<'_> {
         let begun = own.begin(Access::ReadWrite, Isolation::Snapshot);
         let transaction = begun.map_err(|error| error.to_string())?;
         let [plain, linking] = self.fields(&transaction)?;
-        let mut key = Key::of(&transaction, self.table)?;
-        state.keeps_autoids = plain.iter().any(|bound| bound.field.ty == Type::Autoid);
+        let key = numbered(self.class(&transaction)?).map(|(_, field)| field);
+        let fields = Vec::from_iter(plain.iter().map(|bound| bound.field));
+        let mut inserter = Inserter::new(&transaction, self.table, &fields)?;
+        state.note_fields(&plain);
         let (mut count, mut bytes, linked_before) = (0, 0, state.links.len());
         // One row more than a batch is asked for, so that a file of exactly that size ends here.
         while !state.is_read && count <= BATCH_ROWS && bytes < BATCH_BYTES {
@@ -189,7 +211,15 @@ impl Load<'_> {
                 state.is_read = true;
                 break;
             };
-            let handle = match self.insert(&transaction, &plain, &row, key.as_mut())? {
+            let inserted = match self.whole_row(&transaction, &plain, &row, key) {
+                Ok(values) => {
+                    let inserted =
+                        inserter.insert(values).map_err(|why| at_line(row.line, &why))?;
+                    inserted.map_err(|why| why.at_line(row.line))
+                }
+                Err(why) => Err(why),
+            };
+            let handle = match inserted {
                 Ok(handle) => handle,
                 Err(why) => {
                     self.skip(why, &rows.bar, state)?;
@@ -198,8 +228,7 @@ impl Load<'_> {
             };
             count += 1;
             bytes += row.bytes();
-            state.shares_lines |= state.open_lines.is_some_and(|lines| lines.1 == row.line);
-            state.open_lines = Some((state.open_lines.map_or(row.line, |lines| lines.0), row.line));
+            state.note_row(row.line);
             if !linking.is_empty() {
                 state.links.push((handle, row));
             }
@@ -219,58 +248,20 @@ impl Load<'_> {
         for (handle, _) in state.links.iter_mut().skip(linked_before) {
             *handle = committed.resolve(*handle).unwrap_or(*handle);
         }
-        state.written += count;
-        state.committed_line = state.open_lines.take().map_or(state.committed_line, |open| open.1);
+        state.count_commit(count);
         Ok(())
     }
 
-    /// Inserts a row. The inner error is the row's own, so other rows may still fit.
-    fn insert<'t>(
+    /// The values of a row that must stand under the header.
+    fn whole_row<'f>(
         &self,
         transaction: &Transaction<'_>,
-        plain: &Fields<'t>,
+        plain: &Fields<'f>,
         row: &Row,
-        key: Option<&mut Key<'t>>,
-    ) -> Result<Result<Handle, BadRow>, String> {
-        let values = self.file.check_width(row);
-        let mut values =
-            match values.and_then(|()| self.values(transaction, plain, row, key.as_deref())) {
-                Ok(values) => values,
-                Err(why) => return Ok(Err(why.into())),
-            };
-        let at_line = |why: &dyn std::fmt::Display| format!("line {}: {why}", row.line);
-        let autoid = plain.iter().position(|bound| bound.field.ty == Type::Autoid);
-        let autoid = autoid.map(|at| values.remove(at).1);
-        let number = key.as_ref().map(|key| key.fill(&mut values)).transpose();
-        let number = number.map_err(|why| at_line(&why))?;
-        let inserted = match autoid {
-            Some(Value::Unsigned(autoid)) => {
-                transaction.insert_with_autoid(self.table, autoid, &values)
-            }
-            _ => transaction.insert_values(self.table, &values),
-        };
-        match inserted {
-            Ok(handle) => {
-                if let Some(key) = key {
-                    key.greatest = key.greatest.max(number);
-                }
-                Ok(Ok(handle))
-            }
-            Err(Error::UniqueViolation { index, key, .. }) => {
-                let cause = at_line(&format!("duplicate key {key} in the unique index {index}"));
-                Ok(Err(Message::new(cause).into()))
-            }
-            Err(Error::Value(error)) => {
-                Ok(Err(BadRow { cause: at_line(&error.cause_text()), whole: at_line(&error) }))
-            }
-            Err(Error::AutoidRefused { class, reason }) => {
-                let told = |reason: &str| {
-                    at_line(&Error::AutoidRefused { class: class.clone(), reason: reason.into() })
-                };
-                Ok(Err(BadRow { cause: told(autoid_cause(&reason)), whole: told(&reason) }))
-            }
-            Err(error) => Err(at_line(&error)),
-        }
+        key: Option<&FieldDef>,
+    ) -> Result<Vec<(&'f str, Value)>, BadRow> {
+        self.file.check_width(row)?;
+        Ok(self.values(transaction, plain, row, key)?)
     }
 
     fn skip(&self, why: BadRow, bar: &ProgressBar, state: &mut State) -> Result<(), String> {
@@ -282,20 +273,6 @@ impl Load<'_> {
             bar.suspend(|| output::note(&format!("left out {}", why.cause)));
         }
         Ok(())
-    }
-}
-
-/// Why a row does not fit.
-struct BadRow {
-    /// For a row that is skipped, where advice would mislead.
-    cause: String,
-    /// For a row that stops the import.
-    whole: String,
-}
-
-impl From<Message> for BadRow {
-    fn from(message: Message) -> Self {
-        Self { whole: message.to_string(), cause: message.cause }
     }
 }
 
@@ -316,53 +293,22 @@ fn check_keys(
     dictionary.check_keys(RecordRef::new(dictionary, class, &image))
 }
 
-/// An `INTEGER PRIMARY KEY`. A row without one gets the greatest plus one, as in `INSERT`.
-struct Key<'t> {
-    field: &'t FieldDef,
-    greatest: Option<i128>,
-}
-
-impl<'t> Key<'t> {
-    fn of(transaction: &Transaction<'t>, table: &str) -> Result<Option<Key<'t>>, String> {
-        let class = transaction.dictionary().class_by_name(table);
-        let Some((index, field)) = class.and_then(numbered) else { return Ok(None) };
-        let mut cursor = transaction.cursor(table, &index.name).map_err(|why| why.to_string())?;
-        let part = &index.parts[0];
-        let last = if part.descending { cursor.first() } else { cursor.last() };
-        let greatest = last.and_then(|(_, record)| integer(&record.view().value(part.path[0])));
-        Ok(Some(Key { field, greatest }))
-    }
-
-    /// Adds the key to the values of a row if they lack it, and returns it.
-    fn fill(&self, values: &mut Vec<(&'t str, Value)>) -> Result<i128, String> {
-        let name = self.field.name.as_str();
-        let given = values.iter().find(|(field, _)| *field == name);
-        if let Some(given) = given.and_then(|(_, value)| integer(value)) {
-            return Ok(given);
-        }
-        let next = self.greatest.unwrap_or(0) + 1;
-        let value = match self.field.ty {
-            Type::Signed(_) => next.try_into().map(Value::Signed),
-            _ => next.try_into().map(Value::Unsigned),
-        };
-        let value = value.map_err(|_| {
-            format!("cannot generate a value for {name}: the maximum has been reached")
-        })?;
-        values.retain(|(field, _)| *field != name);
-        values.push((name, value));
-        Ok(next)
-    }
-}
-
-fn integer(value: &Value) -> Option<i128> {
-    match value {
-        Value::Signed(number) => Some((*number).into()),
-        Value::Unsigned(number) => Some((*number).into()),
-        _ => None,
-    }
-}
-
 impl State {
+    fn note_fields(&mut self, plain: &Fields<'_>) {
+        self.keeps_autoids = plain.iter().any(|bound| bound.field.ty == Type::Autoid);
+    }
+
+    /// A row from this line is in the open transaction.
+    fn note_row(&mut self, line: u64) {
+        self.shares_lines |= self.open_lines.is_some_and(|lines| lines.1 == line);
+        self.open_lines = Some((self.open_lines.map_or(line, |lines| lines.0), line));
+    }
+
+    fn count_commit(&mut self, rows: u64) {
+        self.written += rows;
+        self.committed_line = self.open_lines.take().map_or(self.committed_line, |open| open.1);
+    }
+
     /// The state of the table after a failure.
     fn told(&self) -> String {
         let (written, line) = (rows(self.written), self.committed_line);

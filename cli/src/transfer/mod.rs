@@ -5,6 +5,7 @@
 //! readings open, the import stops and names the option that decides; it must never choose
 //! silently. Records go to the engine directly, so that every type of the schema keeps its value.
 
+mod at_node;
 pub(crate) mod commands;
 mod csv;
 mod dates;
@@ -13,6 +14,7 @@ pub(crate) mod export;
 mod file;
 mod formulas;
 pub(crate) mod import;
+pub(crate) mod insert;
 pub(crate) mod json;
 mod load;
 mod numbers;
@@ -65,6 +67,13 @@ fn numbered(class: &ClassDef) -> Option<(&IndexDef, &FieldDef)> {
     let [part] = &index.parts[..] else { return None };
     let field = &class.fields[part.path[0].0 as usize];
     matches!(field.ty, Type::Signed(_) | Type::Unsigned(_)).then_some((index, field))
+}
+
+/// True if a node can read and write the table for a command that has no copy. A reference is
+/// written as a key of another record, and a `local` class is the command's own.
+pub(crate) fn is_streamed(dictionary: &Dictionary, class: &ClassDef) -> bool {
+    let refers = |field: &FieldDef| values::refers_to(dictionary, &field.ty, None);
+    !class.local && !class.fields.iter().any(refers)
 }
 
 /// Whether a class has no records. None if it cannot be read.

@@ -28,7 +28,7 @@ fn imported(database: &Database, bytes: impl AsRef<[u8]>, flags: &str) -> Result
     fs::write(&file, bytes).expect("it is written");
     let path = file.path().to_str().expect("it is text");
     let words: Vec<&str> = [path].into_iter().chain(flags.split_whitespace()).collect();
-    let done = import(database, &options(&words)).map_err(|failure| failure.message)?;
+    let done = import(database, None, &options(&words)).map_err(|failure| failure.message)?;
     Ok(format!("{}\n{}", done.summary, done.notes.join("\n")))
 }
 

@@ -5,9 +5,9 @@
 
 use quorate::message::Message;
 use quorate::schema::{
-    ClassDef, ClassId, FieldDef, FieldId, IndexDef, IndexPart, TextType, Type, calendar,
+    ClassDef, ClassId, FieldDef, FieldId, IndexDef, IndexPart, RecordRef, TextType, Type, calendar,
 };
-use quorate::{Dictionary, Handle, Record, Reference, Transaction, Value};
+use quorate::{Dictionary, Handle, Reference, Transaction, Value};
 use quorate_sql::SqlValue;
 
 use super::dates::{self, Order, Reading};
@@ -320,10 +320,10 @@ fn part_type<'d>(dictionary: &'d Dictionary, class: &'d ClassDef, part: &IndexPa
     })
 }
 
-/// Whether values of a type can refer to records of a class.
-pub(super) fn refers_to(dictionary: &Dictionary, ty: &Type, class: ClassId) -> bool {
+/// Whether values of a type can refer to records of a class, or without one of any.
+pub(super) fn refers_to(dictionary: &Dictionary, ty: &Type, class: Option<ClassId>) -> bool {
     match ty {
-        Type::Ref(target) => *target == class,
+        Type::Ref(target) => class.is_none_or(|class| class == *target),
         Type::Vector(item) | Type::Array(item, _) => refers_to(dictionary, item, class),
         Type::Struct(id) => {
             let fields = &dictionary.structs()[id.0 as usize].fields;
@@ -373,11 +373,11 @@ fn referred(
 /// A field of a record as files have it.
 pub(super) fn field_datum(
     transaction: &Transaction<'_>,
-    record: &Record<'_>,
+    record: RecordRef<'_>,
     field: FieldId,
 ) -> Datum {
     let class = record.class();
-    match (record.view().value(field), transaction.dictionary().text_type(class.id, field)) {
+    match (record.value(field), transaction.dictionary().text_type(class.id, field)) {
         (Value::Text(text), Some(TextType::Decimal)) => Datum::Decimal(text),
         (value, _) => datum(transaction, &class.fields[field.0 as usize].ty, value),
     }
@@ -428,7 +428,7 @@ fn key(transaction: &Transaction<'_>, class: ClassId, reference: Reference) -> D
     };
     let part = |part: &IndexPart| {
         if let [field] = part.path[..] {
-            return field_datum(transaction, &record, field);
+            return field_datum(transaction, record.view(), field);
         }
         let inner = |value, field: &FieldId| match value {
             Value::Struct(mut values) => values.swap_remove(field.0 as usize),

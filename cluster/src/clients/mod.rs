@@ -17,4 +17,4 @@ mod node;
 pub(crate) mod place;
 pub(crate) mod serving;
 
-pub(crate) use node::{Dated, Node, Reservations};
+pub(crate) use node::{Dated, GRACE, Node, RESERVED, Reservations};

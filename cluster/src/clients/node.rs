@@ -14,6 +14,12 @@ use crate::procedure::{CallError, CallRequest, Permit};
 use crate::slot::{CommitSlot, FreshSlot, Slot};
 use crate::wire::guest::{Change, Standing};
 
+/// How long an id is reserved. Meanwhile no outcome of this node's later commits is forgotten.
+pub(crate) const RESERVED: Duration = Duration::from_secs(30);
+
+/// How long a client that is gone has to ask another node for the outcomes of its commits.
+pub(crate) const GRACE: Duration = Duration::from_secs(10);
+
 /// A node of a cluster, or a standalone database that has workers.
 ///
 /// Only the methods that say so may block. The others run in threads that serve many clients.

@@ -21,6 +21,7 @@ mod leader_lock;
 mod node;
 mod node_log;
 mod on_behalf;
+mod reserved;
 mod route;
 mod schema_change;
 mod sharing;
@@ -60,6 +61,7 @@ pub use leader_lock::{LeaderLock, LockError, LockStatus};
 pub use node::ListenerHandle;
 pub use node_log::{Commit, NodeLog, NodeLogError};
 pub use open::{OpenError, Options};
+pub use reserved::ReservedCommit;
 pub use stopped::StoppedNode;
 pub use stored_schema::NodeSchema;
 

@@ -320,7 +320,7 @@ impl<'c> Transaction<'c> {
             }
             let state = own.state.get_mut();
             (state.overlay.kind, state.overlay.reserves) = (Some(kind_of(class)), Some(counter));
-            let submitted = own.commit_writes(CommitOptions::default());
+            let submitted = own.commit_writes(CommitOptions::default(), None);
             drop(own); // its snapshot would keep old versions during the wait
             let committed = match submitted.and_then(crate::CommitHandle::wait) {
                 // A guest learns only from this answer that its cluster has an older node.

@@ -112,6 +112,24 @@ impl Transaction<'_> {
         self.begin_commit((options, None), CommitHandle::done, |_, handle| Ok(handle))
     }
 
+    /// As [`Transaction::commit_async`], under an id that the node has reserved, with its low
+    /// water. Panics unless it has written replicated classes of a node.
+    #[doc(hidden)]
+    pub fn commit_as(
+        mut self,
+        reserved: (TransactionId, u64),
+        options: CommitOptions,
+    ) -> Result<CommitHandle, CommitError> {
+        let is_replicated = self.state.get_mut().overlay.kind == Some(Kind::Replicated);
+        assert!(is_replicated && self.shared.commit_path.is_some(), "no commit of a node");
+        self.use_spare_autoids();
+        let result = self.commit_writes(options, Some(&reserved));
+        if result.is_err() {
+            self.shared.counters.count(&result);
+        }
+        result
+    }
+
     /// The transaction is of no use afterwards. It is borrowed, since moving it takes long.
     #[inline(never)]
     pub(crate) fn commit_and_wait(
@@ -151,7 +169,7 @@ impl Transaction<'_> {
             counters.count(&result);
             return result.map(done);
         }
-        let result = self.commit_writes(options);
+        let result = self.commit_writes(options, None);
         match &result {
             Err(_) => counters.count(&result),
             Ok(handle) if handle.is_done() => counters.count(&result),
@@ -186,6 +204,7 @@ impl Transaction<'_> {
     pub(super) fn commit_writes(
         &mut self,
         options: CommitOptions,
+        reserved: Option<&(TransactionId, u64)>,
     ) -> Result<CommitHandle, CommitError> {
         if self.is_alone() {
             return self.commit_writes_alone(options, None).map(CommitHandle::done);
@@ -201,7 +220,7 @@ impl Transaction<'_> {
         match draft.kind {
             Kind::Replicated => {
                 let write_set = self.encode_unless_lost(&state, draft)?;
-                self.submit(state, write_set, options)
+                self.submit(state, write_set, options, reserved)
             }
             Kind::Local => self.commit_local(&state, &draft).map(CommitHandle::done),
         }
@@ -353,13 +372,14 @@ impl Transaction<'_> {
         mut state: State,
         mut write_set: Vec<u8>,
         options: CommitOptions,
+        reserved: Option<&(TransactionId, u64)>,
     ) -> Result<CommitHandle, CommitError> {
         let shared = self.shared;
         let path = shared.commit_path.as_ref().expect(NOT_ALONE);
         let (reads, numbers) = (state.reads.take_replicated(), state.overlay.inserted_numbers());
         // A large overlay goes before the write set is copied; a small one not before it is sent.
         let _state = (write_set.len() <= super::load::KEPT_BYTES).then_some(state);
-        let (id, low_water) = path.next_id();
+        let (id, low_water) = reserved.copied().unwrap_or_else(|| path.next_id());
         stamp(&mut write_set, id, low_water);
         let submission = Submission {
             id,

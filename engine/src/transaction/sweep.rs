@@ -111,7 +111,7 @@ impl Transaction<'_> {
             }
             Kind::Replicated => {
                 let write_set = self.encode_unless_lost(&state, draft)?;
-                let handle = self.submit(state, write_set, options)?;
+                let handle = self.submit(state, write_set, options, None)?;
                 drop(self); // its snapshot would keep the memory of the records
                 handle.wait_uncounted()
             }

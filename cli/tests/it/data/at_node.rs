@@ -1,5 +1,7 @@
 //! Statements that run at a node of `quorate serve`.
 
+mod records;
+
 use std::fs::{self, File};
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -33,8 +35,12 @@ struct Served {
 
 impl Served {
     fn start(has_tls: bool) -> Served {
+        Served::with_schema(SCHEMA, has_tls)
+    }
+
+    fn with_schema(schema: &str, has_tls: bool) -> Served {
         let (place, address) = (Place::new(), free_addresses(1).remove(0));
-        place.write("d.ddl", SCHEMA);
+        place.write("d.ddl", schema);
         place.write("node.toml", "");
         place.write("secret", "5f1c0b7e9a3d2486\n");
         if has_tls {

@@ -28,6 +28,7 @@ use crate::UserRole;
 use crate::calls::{CallHandle, Client, Departure};
 use crate::client_id::ClientId;
 use crate::clients::Dated;
+use crate::clients::{GRACE, RESERVED};
 use crate::error::OutcomeError;
 use crate::fresh::{FreshError, Freshness};
 use crate::limits::LIMIT_MAX;
@@ -42,12 +43,6 @@ const REQUESTS_MAX: usize = 2048;
 
 /// How often a client is told that its requests wait for work that goes on.
 pub(super) const TICK: Duration = Duration::from_millis(500);
-
-/// How long an id is reserved. Meanwhile no outcome of this node's later commits is forgotten.
-const RESERVED: Duration = Duration::from_secs(30);
-
-/// How long a client that is gone has to ask another node for the outcomes of its commits.
-const GRACE: Duration = Duration::from_secs(10);
 
 const NO_WORKER: &str = "the guest sent a request that only workers may send";
 

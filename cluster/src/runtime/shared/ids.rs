@@ -59,7 +59,7 @@ impl Ids {
 impl Shared {
     /// Reserves an id for a guest, and returns it with its low water. Until `until` the guest may
     /// submit a commit with the id, and the cluster does not forget the outcome.
-    pub(in super::super) fn reserve(&self, until: Instant) -> (TransactionId, u64) {
+    pub(crate) fn reserve(&self, until: Instant) -> (TransactionId, u64) {
         let mut ids = self.ids.lock();
         let (id, low_water) = ids.give_out();
         ids.settle(id.sequence);
@@ -68,12 +68,12 @@ impl Shared {
     }
 
     /// See [`Ids::claim`].
-    pub(in super::super) fn claim(&self, id: TransactionId) -> bool {
+    pub(crate) fn claim(&self, id: TransactionId) -> bool {
         self.ids.lock().claim(id)
     }
 
     /// Ends a reservation at `at` at the latest, or now.
-    pub(in super::super) fn release(&self, sequence: u64, at: Option<Instant>) {
+    pub(crate) fn release(&self, sequence: u64, at: Option<Instant>) {
         let mut ids = self.ids.lock();
         match (ids.reserved.get_mut(&sequence), at) {
             (Some(until), Some(at)) => *until = at.min(*until),
@@ -97,7 +97,7 @@ impl Shared {
     }
 
     /// A request has its outcome, and no client will ask for it any more.
-    pub(in super::super) fn settled(&self, sequence: u64) {
+    pub(crate) fn settled(&self, sequence: u64) {
         self.ids.lock().settle(sequence);
     }
 
