@@ -82,6 +82,7 @@ STEPS = {
     "stalls": "bench stalls --records 1000000 --only steady,new-class,new-field,new-index,"
     "drop-index,drop-field,drop-class,large-at-leader,hung-follower-disk,hung-leader-disk",
     "serve": "bench serve --megabytes 500",
+    "routine": "bench routine",
     "scrape": "bench scrape 4",
     "clients": "python bench clients",
 }
@@ -121,7 +122,7 @@ def needs(step: str) -> set[str]:
             return {"c", "quorate"}
         case ["bench", "zookeeper", *_]:
             return {"quorate", "bench"}
-        case ["bench", "arbiter" | "serve", *_]:
+        case ["bench", "arbiter" | "routine" | "serve", *_]:
             return {"quorate"}
         case ["faults", *_] | ["bench", "failover", *_]:
             return {"quorate-faults"}
@@ -207,7 +208,7 @@ def measure(step: str) -> str:
             return printed("cargo", "xtask", "bench", "sqlite")
         case ["bench", "zookeeper", *rest]:
             return printed(python, "benches/zookeeper/measure.py", "--bench", BENCH, *rest)
-        case ["bench", "arbiter" | "serve" as name, *rest]:
+        case ["bench", "arbiter" | "routine" | "serve" as name, *rest]:
             return printed(python, f"benches/{name}.py", *rest)
         case ["faults", *rest]:
             return printed("target/shipped/quorate-faults", *rest)

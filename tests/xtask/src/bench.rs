@@ -11,7 +11,7 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
     let mut command = match name {
         "all" => return all(rest),
         "engine" => return engine::run(rest),
-        "arbiter" | "serve" => return serve::bench(name, rest),
+        "arbiter" | "routine" | "serve" => return serve::bench(name, rest),
         "sqlite" => return c::bench_sqlite(rest),
         "stalls" => return soak::bench(rest),
         "zookeeper" => return zookeeper::bench(rest),

@@ -221,6 +221,7 @@ pub(crate) const LONG: &[Part] = &[
                 ".dockerignore",
                 "samples/monitoring",
                 "benches/arbiter.py",
+                "benches/routine.py",
                 "benches/serve.py",
             ],
             pages: &["docs"],

@@ -16,7 +16,9 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
     if !args.is_empty() {
         return tested;
     }
-    tested.and(suite.style(&[".", "../../benches/serve.py", "../../benches/arbiter.py"]))
+    let benches =
+        ["../../benches/arbiter.py", "../../benches/routine.py", "../../benches/serve.py"];
+    tested.and(suite.style(&[&["."], &benches[..]].concat()))
 }
 
 /// Builds the command, and returns pytest for the tests that another tree has.
