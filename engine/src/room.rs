@@ -35,6 +35,9 @@ const OLDER_MOST_BYTES: u64 = 32 << 30;
 /// A region reserves no more addresses than this, or than twice its limit.
 const RESERVED_BYTES_MAX: u64 = 64 << 30;
 
+/// From this limit on a region takes the addresses for its growth at once, since a move copies it.
+const MOVED_BYTES_MAX: u64 = 1 << 30;
+
 /// The bytes that even empty tables take.
 const TABLES_BYTES: u64 = 4 << 20;
 
@@ -119,7 +122,8 @@ impl Room {
     fn machines_addresses(&self) -> u64 {
         let half_bytes = self.budget.memory_bytes().unwrap_or(0) / 2;
         let spare_bytes = self.address_limit_bytes.map_or(u64::MAX, |limit| limit / 2);
-        reserved_for_share(half_bytes.clamp(LEAST_BYTES, MOST_BYTES)).min(spare_bytes)
+        let half_bytes = half_bytes.clamp(LEAST_BYTES, MOST_BYTES);
+        reserved_for_share(half_bytes).max(4 * half_bytes).min(spare_bytes)
     }
 
     fn of_size(segment_bytes: u64) -> Room {
@@ -225,6 +229,7 @@ impl Room {
     /// The report of this node, if its hard limits leave `room_bytes` of real memory.
     pub(crate) fn report(&self, usage: Usage, room_bytes: Option<u64>) -> MemoryReport {
         let Usage { used_bytes, live_bytes } = usage;
+        let room_bytes = room_bytes.into_iter().chain(self.addresses_left(live_bytes)).min();
         // No record takes over an eighth more than it is charged.
         let capacity_bytes = room_bytes.map(|room| used_bytes + room / 9 * 8);
         MemoryReport {
@@ -233,6 +238,15 @@ impl Room {
             is_default: self.shared_bytes.is_some(),
             capacity_bytes,
         }
+    }
+
+    /// A region this large cannot move, so its addresses are a hard limit if a node with a greater
+    /// limit may lead. A quarter stays for old versions and write sets.
+    fn addresses_left(&self, live_bytes: u64) -> Option<u64> {
+        let usable_bytes = self.reserved_bytes() / 4 * 3;
+        let may_run_out =
+            self.reserved_bytes() >= RESERVED_BYTES_MAX && self.largest_bytes() > usable_bytes;
+        may_run_out.then(|| usable_bytes.saturating_sub(live_bytes))
     }
 
     #[inline]
@@ -318,7 +332,8 @@ impl Room {
     /// And a write set is applied only with room for its worst case, up to 1 KiB for each new index
     /// entry, most of which it never takes.
     pub(crate) fn reserved_bytes(&self) -> u64 {
-        self.reserved(self.segment_bytes)
+        let is_large = self.segment_bytes >= MOVED_BYTES_MAX && self.address_limit_bytes.is_none();
+        self.reserved(self.segment_bytes).max(if is_large { self.growth_bytes } else { 0 })
     }
 
     /// The most that data and old versions may take for lack of addresses. A write set needs room
@@ -391,6 +406,26 @@ pub(crate) fn local_part(segment_bytes: u64) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_large_region_that_may_grow_need_not_move() {
+        let room = |limit| Room { growth_bytes: 2 << 40, ..unlimited(limit) }.reserved_bytes();
+        assert_eq!((room(100 << 30), room(128 << 20)), (2 << 40, 2 << 30));
+    }
+
+    #[test]
+    fn a_node_tells_a_far_larger_leader_where_its_addresses_end() {
+        let capacity = |segment_bytes| {
+            let mut room = unlimited(32 << 30);
+            room.meet(&[Voter { segment_bytes, report: None }], None, Usage::default());
+            room.report(Usage::default(), None).capacity_bytes.map(|bytes| bytes >> 30)
+        };
+        assert_eq!((capacity(32 << 30), capacity(256 << 30)), (None, Some(42)));
+    }
+
+    fn unlimited(segment_bytes: u64) -> Room {
+        Room { address_limit_bytes: None, ..Room::of_size(segment_bytes) }
+    }
 
     const MIB: u64 = 1 << 20;
     const GIB: u64 = 1 << 30;

@@ -51,6 +51,12 @@ fn first_address() -> u64 {
 /// a `ulimit` the memory must be free at once.
 const UNMAPPED_APART_BYTES: u64 = 4 << 30;
 
+/// Other threads cannot map memory during one call of the system, so that thread frees it in parts.
+const RELEASED_AT_ONCE_BYTES: usize = 64 << 20;
+
+/// Opening can take time in proportion to the memory, as under `mlockall`.
+const AHEAD_UNITS_MAX: u64 = (256 << 20) / UNIT_BYTES as u64;
+
 /// How much the segments of this process can use together.
 static OPENED_BYTES: AtomicU64 = AtomicU64::new(0);
 
@@ -210,7 +216,7 @@ impl Segment {
         let is_near = |free_bytes: u64| free_bytes < before as u64 / 8 + 3 * spare as u64;
         let is_tight =
             crate::loading::is_frugal() || limits::free_data_bytes().is_some_and(is_near);
-        let ahead = if is_tight { 0 } else { opened / 8 };
+        let ahead = if is_tight { 0 } else { (opened / 8).min(AHEAD_UNITS_MAX) };
         let ample = opened.saturating_add(ahead).clamp(wanted, self.units);
         let now = open(ample).or_else(|| open(wanted))?;
         let now_bytes = now * UNIT_BYTES as u64;
@@ -430,7 +436,19 @@ impl Drop for Segment {
         let backing = unsafe { ManuallyDrop::take(&mut self.backing) };
         if self.opened_bytes() >= UNMAPPED_APART_BYTES && limits::limit_bytes().is_none() {
             // If there is no thread, the closure is dropped here.
-            let _ = Thread::named("quorate-unmap").spawn(move || drop(backing));
+            let bytes = self.opened_bytes() as usize;
+            let _ = Thread::named("quorate-unmap").spawn(move || backing.drop_in_parts(bytes));
+        }
+    }
+}
+
+impl Backing {
+    fn drop_in_parts(self, opened_bytes: usize) {
+        let Backing::Private(pages) = &self else { return };
+        for part in 0..opened_bytes / RELEASED_AT_ONCE_BYTES {
+            let start = part * RELEASED_AT_ONCE_BYTES;
+            // SAFETY: these are whole pages of a segment that is gone.
+            unsafe { pages.release(start..start + RELEASED_AT_ONCE_BYTES) };
         }
     }
 }
