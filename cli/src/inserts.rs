@@ -2,11 +2,9 @@
 
 use quorate::message::Message;
 use quorate::released_texts::autoid_cause;
-use quorate::schema::{FieldDef, Type};
-use quorate::{Error, Handle, Transaction, Value};
+use quorate::schema::{ClassDef, ClassId, FieldDef, IndexDef, IndexKind, Type};
+use quorate::{Dictionary, Error, Handle, Transaction, Value};
 use serde::{Deserialize, Serialize};
-
-use super::numbered;
 
 /// Inserts rows with the same fields into one transaction.
 pub(crate) struct Inserter<'a, 't> {
@@ -21,9 +19,18 @@ pub(crate) struct Inserter<'a, 't> {
 #[derive(Serialize, Deserialize)]
 pub(crate) struct BadRow {
     /// For a row that is skipped, where advice would mislead.
-    pub(super) cause: String,
+    pub(crate) cause: String,
     /// For a row that stops the import.
-    pub(super) whole: String,
+    pub(crate) whole: String,
+}
+
+/// An error after which no other row would fit either.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Fatal {
+    #[error("{0}")]
+    Key(String),
+    #[error(transparent)]
+    Engine(Error),
 }
 
 impl<'a, 't> Inserter<'a, 't> {
@@ -41,9 +48,10 @@ impl<'a, 't> Inserter<'a, 't> {
     pub(crate) fn insert(
         &mut self,
         mut values: Vec<(&'t str, Value)>,
-    ) -> Result<Result<Handle, BadRow>, String> {
+    ) -> Result<Result<Handle, BadRow>, Fatal> {
         let autoid = self.autoid.map(|at| values.remove(at).1);
-        let number = self.key.as_ref().map(|key| key.fill(&mut values)).transpose()?;
+        let number = self.key.as_ref().map(|key| key.fill(&mut values)).transpose();
+        let number = number.map_err(Fatal::Key)?;
         let inserted = match autoid {
             Some(Value::Unsigned(autoid)) => {
                 self.transaction.insert_with_autoid(self.table, autoid, &values)
@@ -70,13 +78,13 @@ impl<'a, 't> Inserter<'a, 't> {
                 };
                 Ok(Err(BadRow { cause: told(autoid_cause(&reason)), whole: told(&reason) }))
             }
-            Err(error) => Err(error.to_string()),
+            Err(error) => Err(Fatal::Engine(error)),
         }
     }
 }
 
 impl BadRow {
-    pub(super) fn at_line(self, line: u64) -> BadRow {
+    pub(crate) fn at_line(self, line: u64) -> BadRow {
         BadRow { cause: at_line(line, &self.cause), whole: at_line(line, &self.whole) }
     }
 }
@@ -87,8 +95,36 @@ impl From<Message> for BadRow {
     }
 }
 
-pub(super) fn at_line(line: u64, why: &str) -> String {
+pub(crate) fn at_line(line: u64, why: &dyn std::fmt::Display) -> String {
     format!("line {line}: {why}")
+}
+
+/// True if a node can read and write the table for a command that has no copy. A reference is
+/// written as a key of another record, and a `local` class is the command's own.
+pub(crate) fn is_streamed(dictionary: &Dictionary, class: &ClassDef) -> bool {
+    let refers = |field: &FieldDef| refers_to(dictionary, &field.ty, None);
+    !class.local && !class.fields.iter().any(refers)
+}
+
+/// Whether values of a type can refer to records of a class, or without one of any.
+pub(crate) fn refers_to(dictionary: &Dictionary, ty: &Type, class: Option<ClassId>) -> bool {
+    match ty {
+        Type::Ref(target) => class.is_none_or(|class| class == *target),
+        Type::Vector(item) | Type::Array(item, _) => refers_to(dictionary, item, class),
+        Type::Struct(id) => {
+            let fields = &dictionary.structs()[id.0 as usize].fields;
+            fields.iter().any(|field| refers_to(dictionary, &field.ty, class))
+        }
+        _ => false,
+    }
+}
+
+/// The index and the field of SQL's `INTEGER PRIMARY KEY`, which numbers rows that have no key.
+pub(crate) fn numbered(class: &ClassDef) -> Option<(&IndexDef, &FieldDef)> {
+    let index = class.index("primary_key").filter(|it| it.unique && it.kind == IndexKind::Tree)?;
+    let [part] = &index.parts[..] else { return None };
+    let field = &class.fields[part.path[0].0 as usize];
+    matches!(field.ty, Type::Signed(_) | Type::Unsigned(_)).then_some((index, field))
 }
 
 /// An `INTEGER PRIMARY KEY`. A row without one gets the greatest plus one, as in `INSERT`.

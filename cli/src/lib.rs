@@ -14,6 +14,7 @@ mod demo;
 mod doctor;
 mod failure;
 mod help;
+mod inserts;
 mod interrupt;
 mod key;
 mod lock;

@@ -43,7 +43,12 @@ impl Allowance {
     /// result before. It is never refused, since its statement may have committed.
     pub fn hold(&mut self, bytes: usize) {
         self.held = Meter::default();
-        let _ = self.held.add(bytes as u64);
+        self.hold_more(bytes);
+    }
+
+    /// Adds to the last [`Allowance::hold`]. False if the process has no room for that.
+    pub fn hold_more(&mut self, bytes: usize) -> bool {
+        self.held.add(bytes as u64).is_ok()
     }
 }
 

@@ -88,7 +88,7 @@ const CLI: Layers = &[
     // What the subcommands share.
     &["help", "interrupt", "allocator", "name_services", "names", "output"],
     &["daemon", "report", "terminal"],
-    &["failure"],
+    &["failure", "inserts"],
     &["key", "statements", "whole_file"],
     // The subcommands, each with its options.
     &["compile"],

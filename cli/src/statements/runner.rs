@@ -99,8 +99,9 @@ impl Runner {
     pub(super) fn perform(&mut self, task: Task) -> Vec<u8> {
         let reply = self.allowance.within(|| self.work.perform(task));
         let unconfirmed = self.work.unconfirmed.as_ref().map_or(0, |(_, text)| text.len());
-        let held = self.work.held.as_ref().map_or(0, Held::bytes);
-        self.allowance.hold(reply.len() + unconfirmed + held);
+        self.allowance.hold(reply.len() + unconfirmed);
+        // Without room the rows are dropped. Their commit then fails, and the client takes a copy.
+        self.work.held.take_if(|held| held.bytes() > 0 && !self.allowance.hold_more(held.bytes()));
         reply
     }
 

@@ -4,7 +4,7 @@
 
 use std::path::Path;
 
-use quorate::schema::{ClassDef, FieldDef, IndexDef, TextType, Type};
+use quorate::schema::{ClassDef, FieldDef, TextType, Type};
 use quorate::{Database, Dictionary};
 
 use super::at_node::AtNode;
@@ -14,8 +14,9 @@ use super::load::{Load, Target};
 use super::options::ImportOptions;
 use super::survey::{self, Column, Size};
 use super::values::Style;
-use super::{class_named, is_address, is_empty, listed, numbered, rows};
+use super::{class_named, has_autoid_index, is_address, is_empty, listed, rows};
 use crate::failure::Failure;
+use crate::inserts::numbered;
 use crate::names;
 
 /// The columns to import, each with its type in a new table.
@@ -107,10 +108,7 @@ fn keeps_autoids(
     class: &ClassDef,
     options: &ImportOptions,
 ) -> Result<bool, Failure> {
-    let is_on_autoid = |index: &IndexDef| {
-        index.unique && matches!(&index.parts[..], [part] if Some(part.path[0]) == class.autoid)
-    };
-    if options.keep_autoids || !class.indexes.iter().any(is_on_autoid) {
+    if options.keep_autoids || !has_autoid_index(class) {
         return Ok(options.keep_autoids);
     }
     let counted = node.map_or(Ok(Err(database)), |node| node.count(&class.name))?;

@@ -16,12 +16,12 @@ use quorate::{
 use super::at_node::AtNode;
 use super::datum::Datum;
 use super::file::{File, Rows};
-use super::insert::{BadRow, Inserter, at_line};
 use super::options::ImportOptions;
 use super::survey::Size;
 use super::values::{self, Style};
-use super::{Row, is_address, numbered, rows};
+use super::{Row, is_address, rows};
 use crate::failure::Failure;
+use crate::inserts::{BadRow, Inserter, at_line, numbered, refers_to};
 use crate::output;
 
 /// A transaction of this size takes a fraction of a second, and holds no other writer up.
@@ -99,7 +99,7 @@ impl Load<'_> {
                 }
                 let mut rows = self.file.rows("writing")?;
                 if let Some(node) = node {
-                    let copy = self.at_node(node, &mut own, &mut rows, &mut state)?;
+                    let copy = self.at_node(node, &mut own, (&mut rows, is_large), &mut state)?;
                     let Some(copy) = copy else { return Ok(()) };
                     own = copy.connect().map_err(|error| error.to_string())?;
                 }
@@ -128,7 +128,7 @@ impl Load<'_> {
         let mut fields = [Vec::new(), Vec::new()];
         for target in &self.targets {
             let (id, field) = class.field(&target.field).ok_or(CHANGED)?;
-            let is_link = values::refers_to(dictionary, &field.ty, Some(class.id));
+            let is_link = refers_to(dictionary, &field.ty, Some(class.id));
             let is_exact = dictionary.is_numeric(class, id);
             fields[usize::from(is_link)].push(Bound {
                 target,

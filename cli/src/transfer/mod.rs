@@ -14,7 +14,6 @@ pub(crate) mod export;
 mod file;
 mod formulas;
 pub(crate) mod import;
-pub(crate) mod insert;
 pub(crate) mod json;
 mod load;
 mod numbers;
@@ -29,7 +28,7 @@ pub(crate) mod values;
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
-use quorate::schema::{ClassDef, Editor, FieldDef, IndexDef, IndexKind, Type};
+use quorate::schema::{ClassDef, Editor, FieldDef};
 use quorate::{Access, Database, Dictionary, Isolation};
 
 use datum::Datum;
@@ -61,19 +60,11 @@ pub(crate) fn class_named<'d>(dictionary: &'d Dictionary, name: &str) -> Option<
     classes().find(|class| class.name == name).or_else(alike)
 }
 
-/// The index and the field of SQL's `INTEGER PRIMARY KEY`, which numbers rows that have no key.
-fn numbered(class: &ClassDef) -> Option<(&IndexDef, &FieldDef)> {
-    let index = class.index("primary_key").filter(|it| it.unique && it.kind == IndexKind::Tree)?;
-    let [part] = &index.parts[..] else { return None };
-    let field = &class.fields[part.path[0].0 as usize];
-    matches!(field.ty, Type::Signed(_) | Type::Unsigned(_)).then_some((index, field))
-}
-
-/// True if a node can read and write the table for a command that has no copy. A reference is
-/// written as a key of another record, and a `local` class is the command's own.
-pub(crate) fn is_streamed(dictionary: &Dictionary, class: &ClassDef) -> bool {
-    let refers = |field: &FieldDef| values::refers_to(dictionary, &field.ty, None);
-    !class.local && !class.fields.iter().any(refers)
+/// True if a unique index has only the autoid. Then any free number can be given to a new record.
+fn has_autoid_index(class: &ClassDef) -> bool {
+    class.indexes.iter().any(|index| {
+        index.unique && matches!(&index.parts[..], [part] if Some(part.path[0]) == class.autoid)
+    })
 }
 
 /// Whether a class has no records. None if it cannot be read.

@@ -320,19 +320,6 @@ fn part_type<'d>(dictionary: &'d Dictionary, class: &'d ClassDef, part: &IndexPa
     })
 }
 
-/// Whether values of a type can refer to records of a class, or without one of any.
-pub(super) fn refers_to(dictionary: &Dictionary, ty: &Type, class: Option<ClassId>) -> bool {
-    match ty {
-        Type::Ref(target) => class.is_none_or(|class| class == *target),
-        Type::Vector(item) | Type::Array(item, _) => refers_to(dictionary, item, class),
-        Type::Struct(id) => {
-            let fields = &dictionary.structs()[id.0 as usize].fields;
-            fields.iter().any(|field| refers_to(dictionary, &field.ty, class))
-        }
-        _ => false,
-    }
-}
-
 fn referred(
     transaction: &Transaction<'_>,
     class: ClassId,

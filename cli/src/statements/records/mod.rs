@@ -3,8 +3,8 @@
 //! Values travel as the engine has them, since SQL's conversions would change some. A table and its
 //! fields are named by their numbers, which hold only for one schema.
 //!
-//! [`End::Failed`](super::End::Failed) means that nothing was done, or that the command must ask for
-//! the outcome of the commit. So it is also right for a node that does not know these steps.
+//! [`End::Failed`](super::End::Failed) means that nothing was done, or that the command must ask
+//! for the outcome of the commit. So it is also right for a node that does not know these steps.
 
 mod node;
 pub(crate) mod values;
@@ -13,7 +13,7 @@ use quorate::Dictionary;
 use quorate::schema::ClassDef;
 use serde::{Deserialize, Serialize};
 
-use crate::transfer::insert::BadRow;
+use crate::inserts::BadRow;
 pub(super) use node::{Held, obey};
 
 /// The tail of an order, and that of its reply, are told with each.

@@ -4,7 +4,7 @@
 use quorate::schema::bytes::{Reader, Writer};
 use quorate::schema::{ClassDef, ClassId, FieldDef};
 use quorate::{
-    Access, Client, CommitError, Connection, Database, Handle, Isolation, ReservedCommit,
+    Access, Client, CommitError, Connection, Database, Error, Handle, Isolation, ReservedCommit,
     Transaction, UserRole,
 };
 use self_cell::{MutBorrow, self_cell};
@@ -12,13 +12,16 @@ use serde::Serialize;
 
 use super::super::wire::{self, Cause, End, PIECE_BYTES, Problem};
 use super::{Batch, Inserted, RecordStep, Table, values};
-use crate::transfer::insert::Inserter;
+use crate::inserts::{Fatal, Inserter, is_streamed};
 
 /// The records of a reply end at this size, so that it is usually one piece.
 const SCANNED_BYTES: usize = PIECE_BYTES / 4 * 3;
 
 /// The command sends fewer. It limits the memory for the errors of bad rows.
 const BATCH_ROWS_MAX: usize = 1 << 15;
+
+/// About the memory of a new record beside its own bytes.
+const ROW_BYTES: usize = 128;
 
 /// None once it is committed.
 type Begun<'c> = Option<Transaction<'c>>;
@@ -111,26 +114,28 @@ fn insert(database: &Database, client: &Client, tail: &[u8], reply: &mut Writer)
         return done(&inserted, reply, None);
     }
     let mut open = Open::begin(database, Access::ReadWrite)?;
-    let (mut inserted, writes) = open.read(|transaction| {
+    let (mut inserted, bytes) = open.read(|transaction| {
         let class = class_of(transaction, client, &batch.table)?;
-        Ok((insert_rows(transaction, class, &batch, rows)?, transaction.writes()))
+        let mut bytes = 0;
+        Ok((insert_rows(transaction, class, (&batch, rows), &mut bytes)?, bytes))
     })?;
     let has_stopped =
         inserted.failure.is_some() || !(batch.skips_bad_rows || inserted.bad_rows.is_empty());
-    if has_stopped || writes == 0 {
+    if has_stopped || bytes == 0 {
         return done(&inserted, reply, None);
     }
     let reserved = database.reserve_commit().ok_or_else(|| needs_copy("this is no cluster"))?;
     inserted.id = Some((reserved.id().origin, reserved.id().sequence));
-    let purpose = Purpose::Insert { reserved, bytes: rows.len() };
+    let purpose = Purpose::Insert { reserved, bytes };
     done(&inserted, reply, Some(Held { open, purpose }))
 }
 
+/// Adds the memory of the new records to `bytes`.
 fn insert_rows<'c>(
     transaction: &Transaction<'c>,
     class: &'c ClassDef,
-    batch: &Batch,
-    rows: &[u8],
+    (batch, rows): (&Batch, &[u8]),
+    bytes: &mut usize,
 ) -> Result<Inserted, Problem> {
     let fields = batch.fields.iter().map(|field| class.fields.get(*field as usize));
     let fields: Vec<&FieldDef> = fields.collect::<Option<_>>().ok_or_else(senseless)?;
@@ -143,14 +148,20 @@ fn insert_rows<'c>(
         let row = values::read_row(&mut from, fields.len()).map_err(needs_copy)?;
         let names = fields.iter().map(|field| field.name.as_str());
         match inserter.insert(names.zip(row).collect()) {
-            Ok(Ok(_)) => {}
+            Ok(Ok(handle)) => {
+                let record = transaction.record(handle).map_err(passing)?;
+                *bytes += ROW_BYTES + record.map_or(0, |record| record.view().image().len());
+            }
             Ok(Err(bad_row)) => {
                 inserted.bad_rows.push((at, bad_row));
                 if !batch.skips_bad_rows {
                     return Ok(inserted);
                 }
             }
-            Err(why) => return Ok(Inserted { failure: Some((at, why)), ..inserted }),
+            Err(Fatal::Engine(Error::Commit(error))) if is_passing(&error) => {
+                return Err(passing(error));
+            }
+            Err(why) => return Ok(Inserted { failure: Some((at, why.to_string())), ..inserted }),
         }
     }
     Err(needs_copy("the batch has too many rows"))
@@ -160,16 +171,15 @@ fn commit(mut open: Open, reserved: ReservedCommit, reply: &mut Writer) -> Done 
     let committed = open.with_dependent_mut(|_, begun| begun.take().map(|it| reserved.commit(it)));
     match committed.ok_or_else(senseless)? {
         Ok(_) => done(&None::<String>, reply, None),
-        // The command asks for the outcome, and may go on at another node.
-        Err(
-            error @ (CommitError::InDoubt(_)
-            | CommitError::Fenced(_)
-            | CommitError::SnapshotEnded
-            | CommitError::Stopped
-            | CommitError::NotListening),
-        ) => Err(passing(error)),
+        Err(error) if is_passing(&error) => Err(passing(error)),
         Err(error) => done(&Some(error.to_string()), reply, None),
     }
+}
+
+/// True if the command may go on, perhaps at another node. It asks for a commit's outcome first.
+fn is_passing(error: &CommitError) -> bool {
+    use CommitError::{Fenced, InDoubt, NotListening, SnapshotEnded, Stopped};
+    matches!(error, InDoubt(_) | Fenced(_) | SnapshotEnded | Stopped | NotListening)
 }
 
 /// The class that the command means, unless the client may not use it here.
@@ -184,7 +194,7 @@ fn class_of<'c>(
     }
     let class = dictionary.classes().get(table.class as usize).ok_or_else(senseless)?;
     let is_open = client.may_read(&class.name) && class.name != quorate::REVOKED_CLASS;
-    if !is_open || !crate::transfer::is_streamed(dictionary, class) {
+    if !is_open || !is_streamed(dictionary, class) {
         return Err(needs_copy("the node does not offer this table"));
     }
     Ok(class)

@@ -7,12 +7,16 @@ use quorate::schema::bytes::Writer;
 use quorate::{Access, Connection, Database, Isolation, TransactionId};
 
 use super::super::at_node::{AtNode, Trouble, unreadable};
+use super::super::datum::Datum;
 use super::super::file::Rows;
-use super::super::insert::{BadRow, at_line};
-use super::super::{Row, numbered};
+use super::super::{Row, has_autoid_index};
 use super::{BATCH_BYTES, BATCH_ROWS, Load, State};
 use crate::failure::Failure;
+use crate::inserts::{BadRow, at_line, numbered};
 use crate::statements::records::{Batch, Table, values};
+
+/// The most cells and items of lists in a batch of a large file. Each takes about 64 bytes.
+const BATCH_DATA: usize = 500_000;
 
 /// By their positions in the batch.
 type BadRows = BTreeMap<usize, BadRow>;
@@ -23,11 +27,11 @@ impl Load<'_> {
         &self,
         node: &'n AtNode<'_>,
         own: &mut Connection,
-        rows: &mut Rows<'_>,
+        (rows, is_large): (&mut Rows<'_>, bool),
         state: &mut State,
     ) -> Result<Option<&'n Database>, String> {
         loop {
-            let batch = read_batch(rows)?;
+            let batch = read_batch(rows, if is_large { BATCH_DATA } else { usize::MAX })?;
             if batch.is_empty() {
                 return Ok(None);
             }
@@ -65,6 +69,10 @@ impl Load<'_> {
             return Err(Trouble::NeedsCopy("the rows have no values to send".to_owned()));
         }
         state.note_fields(&plain);
+        // The node would use the numbers up, and refuse them if the batch had to begin again.
+        if state.keeps_autoids && !has_autoid_index(class) {
+            return Err(Trouble::NeedsCopy("its autoid has no unique index".to_owned()));
+        }
         let key = numbered(class).map(|(_, field)| field);
         let skips_bad_rows = self.options.skip_bad_rows;
         let (mut bad_rows, mut sent, mut encoded) = (BadRows::new(), Vec::new(), Writer::new());
@@ -110,16 +118,26 @@ impl Load<'_> {
     }
 }
 
-fn read_batch(rows: &mut Rows<'_>) -> Result<Vec<Row>, String> {
-    let (mut batch, mut bytes) = (Vec::new(), 0);
+fn read_batch(rows: &mut Rows<'_>, data_max: usize) -> Result<Vec<Row>, String> {
+    let (mut batch, mut bytes, mut data) = (Vec::new(), 0, 0);
     while batch.len() as u64 <= BATCH_ROWS
         && bytes < BATCH_BYTES
+        && data < data_max
         && let Some(row) = rows.next()?
     {
         bytes += row.bytes();
+        data += row.cells.iter().map(count).sum::<usize>();
         batch.push(row);
     }
     Ok(batch)
+}
+
+fn count(datum: &Datum) -> usize {
+    1 + match datum {
+        Datum::List(items) => items.iter().map(count).sum(),
+        Datum::Object(members) => members.iter().map(|(_, member)| 1 + count(member)).sum(),
+        _ => 0,
+    }
 }
 
 fn failed(why: impl std::fmt::Display) -> Trouble {

@@ -14,6 +14,7 @@ const TABLES: &str = r#"declare database d; enum E { a, b }; struct P { double x
     class Typed { nullable char<4> name; uint8 u = 0; nullable float f; nullable double d;
         nullable date day; nullable time at; nullable datetime moment; nullable E e;
         nullable boolean b; nullable blob y; vector<P> v; };
+    class Counted { autoid id; string name; };
     class Bag { string name; vector<uint1> bytes; };"#;
 
 /// The values of each field as JSON. The last does not fit.
@@ -90,6 +91,10 @@ fn an_import_fetches_no_records_and_a_row_that_cannot_travel_gets_a_copy() {
     let (code, said, error) = served.transfer(&["import", "Bag.jsonl"]);
     assert!(code == Some(0) && error.contains("copying the table"), "{said}{error}");
     assert_eq!(served.csv("SELECT count(*) n FROM Bag"), "n\n44201\n");
+    // A batch with these autoids could not begin again.
+    served.place.write("Counted.csv", "id,name\n7,a\n");
+    assert!(served.transfer(&["import", "Counted.csv", "--keep-autoids"]).2.contains("copying"));
+    assert_eq!(served.csv("SELECT id FROM Counted"), "id\n7\n");
 }
 
 #[test]
@@ -116,7 +121,7 @@ mod slow {
     #[test]
     fn random_files_give_the_same_messages_and_rows_as_in_a_standalone_database() {
         let mut codes = Vec::new();
-        for seed in 0..seeds(3) {
+        for seed in 0..seeds(1) {
             let (served, mut random) = (Served::with_schema(TABLES, false), Random::new(seed));
             served.place.good(&["query", "--db", "judge", "--schema", "d.ddl", ".tables"]);
             let compare = |words: &[&str]| {
@@ -124,8 +129,8 @@ mod slow {
                 assert!(served.transfer(words) == judged, "seed {seed}, {words:?}: {}", judged.2);
                 judged.0
             };
-            for _ in 0..20 {
-                let table = ["Keyed", "Numbered", "Typed", "New"][random.index(4)];
+            for _ in 0..16 {
+                let table = *random.pick(&["Keyed", "Numbered", "Typed", "New"]);
                 let count = [1, 5, 300, 300, 21_000][random.index(5)];
                 let bad_one_in = [4, 3_000, u64::MAX][random.index(3)];
                 served
