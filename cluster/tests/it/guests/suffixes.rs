@@ -42,6 +42,7 @@ fn an_older_guest_is_served_beside_a_suffix_and_holds_the_first_decimal_back() {
     });
     add(&cluster, 0, "class Job { autoid id; int4 state; tree<state> i then id; };").unwrap();
     assert!(cluster.db(0).dictionary().has_key_suffixes());
+    eventually("node 1 has it too", || cluster.db(1).dictionary().has_key_suffixes());
     for node in [0, 1] {
         let refusal = add(&cluster, node, PRICE);
         let Err(SchemaChangeError::Unsupported { reason }) = refusal else { panic!("{node}") };

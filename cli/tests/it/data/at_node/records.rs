@@ -76,28 +76,6 @@ fn numbered_lines(count: usize) -> String {
 }
 
 #[test]
-fn an_import_fetches_no_records_and_a_row_that_cannot_travel_gets_a_copy() {
-    let served = Served::with_schema(TABLES, false);
-    served.place.write("Bag.csv", &numbered_lines(12_000));
-    for _ in 0..2 {
-        let relay = Relay::to(&served.address);
-        let ended = finish(served.spawn_transfer(&relay.addr(), &["import", "Bag.csv"]));
-        assert_eq!((ended.0, ended.1.as_str()), (Some(0), "imported 12000 rows into Bag\n"));
-        assert!(relay.carried() < 20_000, "{} bytes: the records were copied", relay.carried());
-    }
-    let short = "{\"name\": \"short\"}\n".repeat(10_100);
-    let long = format!("{{\"name\": \"long\", \"bytes\": [{}0]}}\n", "0,".repeat(1 << 20));
-    served.place.write("Bag.jsonl", &[&*short, &long, &short].concat());
-    let (code, said, error) = served.transfer(&["import", "Bag.jsonl"]);
-    assert!(code == Some(0) && error.contains("copying the table"), "{said}{error}");
-    assert_eq!(served.csv("SELECT count(*) n FROM Bag"), "n\n44201\n");
-    // A batch with these autoids could not begin again.
-    served.place.write("Counted.csv", "id,name\n7,a\n");
-    assert!(served.transfer(&["import", "Counted.csv", "--keep-autoids"]).2.contains("copying"));
-    assert_eq!(served.csv("SELECT id FROM Counted"), "id\n7\n");
-}
-
-#[test]
 fn an_import_or_export_has_only_the_rights_of_its_caller() {
     let served = Served::with_schema(TABLES, true);
     served.place.good(&["cert", "user", "certs", "rita", "--role", "reader", "--classes", "Bag"]);
@@ -117,6 +95,30 @@ fn an_import_or_export_has_only_the_rights_of_its_caller() {
 
 mod slow {
     use super::*;
+
+    #[test]
+    fn an_import_fetches_no_records_and_a_row_that_cannot_travel_gets_a_copy() {
+        let served = Served::with_schema(TABLES, false);
+        served.place.write("Bag.csv", &numbered_lines(12_000));
+        for _ in 0..2 {
+            let relay = Relay::to(&served.address);
+            let ended = finish(served.spawn_transfer(&relay.addr(), &["import", "Bag.csv"]));
+            assert_eq!((ended.0, ended.1.as_str()), (Some(0), "imported 12000 rows into Bag\n"));
+            assert!(relay.carried() < 20_000, "{} bytes: the records were copied", relay.carried());
+        }
+        let short = "{\"name\": \"short\"}\n".repeat(10_100);
+        let long = format!("{{\"name\": \"long\", \"bytes\": [{}0]}}\n", "0,".repeat(1 << 20));
+        served.place.write("Bag.jsonl", &[&*short, &long, &short].concat());
+        let (code, said, error) = served.transfer(&["import", "Bag.jsonl"]);
+        assert!(code == Some(0) && error.contains("copying the table"), "{said}{error}");
+        assert_eq!(served.csv("SELECT count(*) n FROM Bag"), "n\n44201\n");
+        // A batch with these autoids could not begin again.
+        served.place.write("Counted.csv", "id,name\n7,a\n");
+        assert!(
+            served.transfer(&["import", "Counted.csv", "--keep-autoids"]).2.contains("copying")
+        );
+        assert_eq!(served.csv("SELECT id FROM Counted"), "id\n7\n");
+    }
 
     #[test]
     fn random_files_give_the_same_messages_and_rows_as_in_a_standalone_database() {
