@@ -64,9 +64,10 @@ def longest_commit_s(site: Site, is_done: Event) -> float:
     return longest
 
 
-def counter(node: Node, name: str) -> int:
-    found = re.search(rf'"{name}": *(\d+)', node.get("/status.json")[1])
-    assert found
+def snapshots(site: Site, node: Node) -> int:
+    status = site.attempt("status", "--json", "--node", node.address).stdout
+    found = re.search(r'"images_installed": *(\d+)', status)
+    assert found, status
     return int(found[1])
 
 
@@ -100,7 +101,7 @@ def bring_back(site: Site, node: Node, meanwhile: Callable[[], object]) -> Retur
             is_done.set()
         seconds = time.monotonic() - began
     peak_mb = megabytes(proc(node), "VmHWM")
-    return Return(seconds, peak_mb, commits.result(), counter(node, "images_installed"))
+    return Return(seconds, peak_mb, commits.result(), snapshots(site, node))
 
 
 def rewrite(site: Site, rows: int) -> None:
