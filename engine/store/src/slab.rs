@@ -510,11 +510,16 @@ impl Slab {
                 continue;
             };
             let units = units_of(self.drained_class);
+            let is_far = self.pool.is_far(at);
             if !self.pool.add(at..at + u64::from(units)) {
                 break;
             }
             stack.pop();
             self.stacked_units -= u64::from(units);
+            // Scattered places could begin hundreds of bitmaps, so one of them ends a short drain.
+            if is_far && most != usize::MAX {
+                return most;
+            }
             drained += 1;
         }
         drained
@@ -559,6 +564,15 @@ mod tests {
     }
 
     /// No place fits an object again by its own size.
+    #[test]
+    #[cfg_attr(miri, ignore = "a large bitmap")]
+    fn a_short_drain_begins_one_large_bitmap_at_most() {
+        let mut slab = Slab::new(1 << 36);
+        (1..100).for_each(|zone| slab.put_free((zone << 26) + (1 << 25), 4));
+        slab.drain(DRAINED_PLACES);
+        assert_eq!(slab.pool.units(), 4);
+    }
+
     #[test]
     #[cfg_attr(miri, ignore = "too many objects")]
     fn objects_that_grow_take_little_more_than_their_size() {

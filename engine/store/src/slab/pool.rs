@@ -68,6 +68,16 @@ impl Pool {
         true
     }
 
+    /// True if adding this unit would first write a large part of a bitmap. The first zone does not
+    /// count: alone it takes a few milliseconds.
+    #[inline]
+    pub(super) fn is_far(&self, unit: u64) -> bool {
+        /// Their bits take half a megabyte.
+        const FAR_UNITS: u64 = ZONE_UNITS / 16;
+        let zone = || self.zones.get((unit / ZONE_UNITS) as usize);
+        unit >= ZONE_UNITS && unit % ZONE_UNITS > zone().map_or(0, Zone::covered_units) + FAR_UNITS
+    }
+
     /// Gives out a range of free units.
     pub(super) fn remove(&mut self, range: Range<u64>) {
         for (zone, part) in parts(range) {

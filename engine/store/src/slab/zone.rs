@@ -175,7 +175,7 @@ impl Zone {
             && self.first(false, units).is_none()
     }
 
-    fn covered_units(&self) -> u64 {
+    pub(super) fn covered_units(&self) -> u64 {
         self.free.len() as u64 * u64::from(WORD_UNITS)
     }
 
