@@ -19,6 +19,8 @@ from servers import quorate_command
 
 ROW_BYTES = 500
 BATCH = 5_000
+#: The measure of the others. After a new disk, the node has hardly any log of its own to replay.
+PLAIN = "a plain restart"
 TABLES = [
     "CREATE TABLE orders (id INTEGER PRIMARY KEY, customer INTEGER, details TEXT)",
     "CREATE INDEX by_customer ON orders (customer)",
@@ -121,17 +123,17 @@ def measure(site: Site, rows: int) -> None:
     assert file.stat().st_size == size_bytes
     file.unlink()
     absences: dict[str, Callable[[], object]] = {
-        "a plain restart": lambda: None,
+        "a restart after the import": lambda: None,
+        "its disk is replaced": lambda: shutil.rmtree(away.folder),
+        PLAIN: lambda: None,
         "it missed 5 %": lambda: rewrite(site, rows // 20),
         "it missed 30 %": lambda: rewrite(site, rows * 3 // 10),
-        "its disk is replaced": lambda: shutil.rmtree(away.folder),
     }
+    returns = {name: bring_back(site, away, meanwhile) for name, meanwhile in absences.items()}
     columns = "seconds | ÷ restart | memory ÷ restart | snapshots | longest commit, s"
     print(f"\n| a node returns | {columns} |\n|{' --- |' * 6}")
-    plain = None
-    for name, meanwhile in absences.items():
-        back = bring_back(site, away, meanwhile)
-        plain = plain or back
+    plain = returns[PLAIN]
+    for name, back in returns.items():
         times = f"{back.seconds:.1f} | {back.seconds / plain.seconds:.1f}"
         others = f"{back.peak_mb / plain.peak_mb:.1f} | {back.snapshots}"
         print(f"| {name} | {times} | {others} | {back.longest_commit_s:.2f} |", flush=True)
