@@ -25,6 +25,7 @@ mod report;
 mod schema;
 mod serve;
 mod shell;
+mod sizes;
 mod source;
 mod sqlite;
 mod statements;

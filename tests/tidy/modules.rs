@@ -86,7 +86,7 @@ const SQL: Layers = &[
 
 const CLI: Layers = &[
     // What the subcommands share.
-    &["help", "interrupt", "allocator", "name_services", "names", "output"],
+    &["help", "interrupt", "allocator", "name_services", "names", "output", "sizes"],
     &["daemon", "report", "terminal"],
     &["failure", "inserts"],
     &["key", "statements", "whole_file"],

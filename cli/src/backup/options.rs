@@ -51,9 +51,9 @@ pub(crate) struct BackupOptions {
 /// Options of the subcommands of `quorate backup`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct ActionOptions {
-    /// Memory limit for the data that a subcommand loads, in GiB, 1 to 1024
+    /// Memory limit for the data that a subcommand loads, in GiB: 1 to 32, or up to 1024GiB
     #[arg(long, value_name = "GIB", env = "QUORATE_MEMORY", default_value_t = 32, global = true)]
-    #[arg(value_parser = clap::value_parser!(u64).range(1..=1024))]
+    #[arg(value_parser = crate::sizes::gibibytes)]
     pub(crate) memory: u64,
 
     /// The subcommand.

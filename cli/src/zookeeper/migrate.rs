@@ -92,9 +92,9 @@ pub(super) struct Export {
 
 #[derive(clap::Args, Clone, Debug)]
 struct Limit {
-    /// Memory limit for one copy of the znode tree, in GiB, 1 to 1024
+    /// Memory limit for one copy of the znode tree, in GiB: 1 to 32, or up to 1024GiB
     #[arg(long, value_name = "GIB", env = "QUORATE_MEMORY", default_value_t = 32)]
-    #[arg(value_parser = clap::value_parser!(u64).range(1..=1024))]
+    #[arg(value_parser = crate::sizes::gibibytes)]
     memory: u64,
 }
 
