@@ -46,6 +46,12 @@ def victims(ensemble: Ensemble, random: Random) -> Iterator[Server]:
     yield random.choice(others(ensemble, ensemble.leader()))
 
 
+def leader_and_follower(ensemble: Ensemble, random: Random) -> tuple[Server, Server]:
+    """Two different servers, even if there is an election meanwhile."""
+    leader = ensemble.leader()
+    return leader, random.choice(others(ensemble, leader))
+
+
 def go_on_without(clients: Workloads, victim: Server, seconds: float) -> None:
     time.sleep(seconds)
     rest = others(clients.ensemble, victim)
@@ -96,7 +102,7 @@ def partitions(make: Make, seed: int) -> None:
                     go_on_without(clients, victim, random.uniform(1, 2) * SHORT_SESSION)
                 recover(clients)
             # The third server still reaches both ends of the cut.
-            leader, follower = victims(ensemble, random)
+            leader, follower = leader_and_follower(ensemble, random)
             with isolation.cut([(leader, follower), (follower, leader)]):
                 time.sleep(SHORT_SESSION)
             recover(clients)
@@ -124,7 +130,7 @@ def full_disks(make: Make, seed: int) -> None:
     isolation.mount_small_disks([server.data for server in ensemble.servers])
     with judged(ensemble, seed) as clients:
         for _ in ROUNDS:
-            first, second = victims(ensemble, random)
+            first, second = leader_and_follower(ensemble, random)
             with full_disk(first):
                 go_on_without(clients, first, 0)
                 with full_disk(second):
