@@ -513,7 +513,7 @@ impl<'t> Cursor<'t> {
         let is_inside = is_there
             && match way {
                 Way::Forward => self.high.as_ref().is_none_or(|high| entries.is_below(high)),
-                Way::Back => self.low.is_empty() || entries.key() >= &self.low[..],
+                Way::Back => self.low.is_empty() || entries.is_from(&self.low),
             };
         if !is_inside {
             self.at = if way == Way::Forward { At::End } else { At::Start };

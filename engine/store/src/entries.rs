@@ -201,15 +201,17 @@ impl<'s> Entries<'s> {
     /// Foresees the entry here and, on the way forward, some behind it.
     #[inline(never)]
     fn look_anew(&mut self) {
-        assert!(self.cursor.value().is_some(), "an entry that is nowhere has no record");
-        let Foreseen { ahead, here, near, far, is_back, .. } = &mut self.foreseen;
-        (*ahead, *near, *far) = (self.cursor.ahead(), *here, *here);
+        let id = self.cursor.value().expect("an entry that is nowhere has no record");
+        let Foreseen { ahead, here, near, far, seen, is_back } = &mut self.foreseen;
         if *is_back {
-            self.find_id();
-            self.find_page();
-            self.foreseen.ahead = Ahead::NOTHING;
+            let spot = self.records.spot(self.segment, id.into());
+            self.records.prefetch_listed(self.segment, spot);
+            seen[*here % KEPT] = (id, spot.page);
+            *ahead = Ahead::NOTHING;
+            (*near, *far) = (*here + 1, *here + 1);
             return;
         }
+        (*ahead, *near, *far) = (self.cursor.ahead(), *here, *here);
         (0..FAR).for_each(|_| self.find_id());
         (0..FAR).for_each(|_| self.find_page());
         (0..FAR).for_each(|_| self.find_id());
@@ -258,6 +260,12 @@ impl<'s> Entries<'s> {
     #[inline]
     pub fn is_below(&mut self, high: &[u8]) -> bool {
         self.cursor.is_below(high)
+    }
+
+    /// True if the key here is not less than `low`. Cheap like [`Entries::is_below`].
+    #[inline]
+    pub fn is_from(&mut self, low: &[u8]) -> bool {
+        self.cursor.is_from(low)
     }
 
     /// Moves to the first entry from (`key`, `id`) on, itself included or not. False, and nowhere,

@@ -563,7 +563,6 @@ mod tests {
         assert_eq!(slab.touched_units(), 888);
     }
 
-    /// No place fits an object again by its own size.
     #[test]
     #[cfg_attr(miri, ignore = "a large bitmap")]
     fn a_short_drain_begins_one_large_bitmap_at_most() {
@@ -573,6 +572,7 @@ mod tests {
         assert_eq!(slab.pool.units(), 4);
     }
 
+    /// No place fits an object again by its own size.
     #[test]
     #[cfg_attr(miri, ignore = "too many objects")]
     fn objects_that_grow_take_little_more_than_their_size() {

@@ -30,7 +30,7 @@ impl Cursor<'_> {
         for skipped in 0..most {
             let is_inside = match &mut self.at {
                 At::SnapshotBack(entries) if self.transaction.is_untouched() => {
-                    entries.prev() && (self.low.is_empty() || entries.key() >= &self.low[..])
+                    entries.prev() && (self.low.is_empty() || entries.is_from(&self.low))
                 }
                 _ => self.prev().is_some(),
             };

@@ -19,16 +19,22 @@ pub(crate) struct Cursor<'s> {
     /// Nowhere, if there is none.
     leaf: Option<&'s Node>,
     position: usize,
-    /// How many entries of the leaf are below the end of the range that is walked, if that was
-    /// looked for.
-    end: Option<usize>,
+    range: Ranks,
+}
+
+/// How many entries of the leaf are below each end of the range that is walked, if that end was
+/// looked for.
+#[derive(Clone, Copy, Default)]
+struct Ranks {
+    start: Option<u16>,
+    end: Option<u16>,
 }
 
 impl<'s> Cursor<'s> {
     /// A cursor that is at no entry.
     pub(crate) fn new(segment: &'s Segment, tree: Tree) -> Cursor<'s> {
         let steps = [(Address::NONE, 0); LEVELS_MAX];
-        Cursor { segment, tree, steps, leaf: None, position: 0, end: None }
+        Cursor { segment, tree, steps, leaf: None, position: 0, range: Ranks::default() }
     }
 
     fn leaf_level(&self) -> usize {
@@ -78,13 +84,15 @@ impl<'s> Cursor<'s> {
             }
             here = node(segment, at);
         }
-        (self.leaf, self.end) = (Some(here), None);
+        self.leaf = Some(here);
+        self.range = Ranks::default();
         self.position = here.rank_of(segment, &wanted).0.wrapping_sub(usize::from(is_back));
         self.position < here.count() || self.climb(!is_back)
     }
 
     fn descend(&mut self, key: &[u8]) -> Option<(&'s Node, usize, bool)> {
-        (self.leaf, self.end) = (None, None);
+        self.leaf = None;
+        self.range = Ranks::default();
         let mut at = self.tree.root;
         if at.is_none() {
             return None;
@@ -114,7 +122,8 @@ impl<'s> Cursor<'s> {
 
     /// Goes down from `at` on its left or right side.
     fn enter(&mut self, from: usize, mut at: Address, is_left: bool, is_skimming: bool) -> bool {
-        (self.leaf, self.end) = (None, None);
+        self.leaf = None;
+        self.range = Ranks::default();
         if at.is_none() {
             return false;
         }
@@ -215,18 +224,30 @@ impl<'s> Cursor<'s> {
     /// If it is nowhere.
     #[inline]
     pub(crate) fn is_below(&mut self, high: &[u8]) -> bool {
-        let end = match self.end {
-            Some(end) => end,
-            None => self.look_for_end(high),
-        };
-        self.position < end
+        self.position < self.end_of_range(high)
     }
 
-    fn look_for_end(&mut self, high: &[u8]) -> usize {
+    /// The opposite of [`Cursor::is_below`], for the start of the range.
+    #[inline]
+    pub(crate) fn is_from(&mut self, low: &[u8]) -> bool {
+        let start = self.range.start.unwrap_or_else(|| self.rank(low));
+        self.range.start = Some(start);
+        self.position >= start.into()
+    }
+
+    #[inline(always)]
+    fn end_of_range(&mut self, high: &[u8]) -> usize {
+        self.range.end.unwrap_or_else(|| self.look_for_end(high)).into()
+    }
+
+    fn look_for_end(&mut self, high: &[u8]) -> u16 {
+        *self.range.end.insert(self.rank(high))
+    }
+
+    /// How many entries of the leaf are below `key`.
+    fn rank(&self, key: &[u8]) -> u16 {
         let leaf = self.leaf.expect("a cursor that is nowhere has no key");
-        let (end, _) = leaf.rank(self.segment, high);
-        self.end = Some(end);
-        end
+        leaf.rank(self.segment, key).0 as u16
     }
 
     /// The positions from here to the end of the leaf, as far as their keys are less than `high`:
@@ -234,7 +255,7 @@ impl<'s> Cursor<'s> {
     #[inline]
     pub(crate) fn rest_of_leaf(&mut self, high: Option<&[u8]>) -> Range<usize> {
         let end = match high {
-            Some(high) => self.end.unwrap_or_else(|| self.look_for_end(high)),
+            Some(high) => self.end_of_range(high),
             None => self.leaf.map_or(0, Node::count),
         };
         self.position..end

@@ -393,6 +393,21 @@ fn each(reader: Reader<'_>, position: usize, expected: &BTreeSet<(Vec<u8>, u64)>
         let records = below.map(|(_, id)| (*id, reader.record(0, *id).unwrap()));
         assert_eq!(found, records.collect::<Vec<_>>());
     }
+    if let Some(low) = middle {
+        back_to(reader, position, expected, low);
+    }
+}
+
+/// Walks back to a key. The other end of the range is asked for too, as by a cursor that turns.
+fn back_to(reader: Reader<'_>, position: usize, expected: &BTreeSet<(Vec<u8>, u64)>, low: &[u8]) {
+    let (high, _) = expected.last().unwrap();
+    let mut entries = reader.entries_of(0, position);
+    entries.last();
+    for (key, id) in expected.iter().rev() {
+        assert_eq!((entries.is_from(low), entries.is_below(high)), (&key[..] >= low, key < high));
+        assert_eq!(entries.record(), (*id, reader.record(0, *id).unwrap()));
+        entries.prev();
+    }
 }
 
 fn seek(reader: Reader<'_>, model: &Model, key: &[u8], id: u64, is_included: bool) {
