@@ -32,7 +32,7 @@ CEILINGS = {
     "insert, with its commit": 9200,
     "upsert, with its commit": 8550,
     "`BEGIN`, read, update, insert, `COMMIT`": 24_000,
-    "join: the orders of an address": 20_850,
+    "join: the orders of an address": 19_600,
     "each row of an update with a `WHERE`": 1770,
 }
 CALLS = 500
