@@ -59,7 +59,8 @@ ORDERS = [
 def works() -> Iterator[tuple[Callable[[], object], int]]:
     """For each ceiling its work, and how many operations that makes."""
     sql.SALES = SALES
-    db = quorate.open("counts", "declare database counts;")
+    # Under callgrind on a busy machine, filling the tables can take more than the usual minute.
+    db = quorate.open("counts", "declare database counts;", transaction_limit_ms=600_000)
     execute = sql.filled(dbapi.connect(db, autocommit=True)).execute
     for statement in ORDERS:
         execute(statement)
