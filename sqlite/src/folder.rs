@@ -18,7 +18,7 @@ use quorate::forks;
 use crate::file::{MAGIC, RESERVED_BYTES};
 use crate::{Error, Files};
 
-/// The command's preloaded library knows its first line and its length.
+/// The command's preloaded library has the same text.
 const PLACEHOLDER: &str = "Quorate replicates this SQLite database.\n\
     This file only marks its path, and a copy of it is no backup.\n\
     Open it under `quorate sqlite run`, or copy it with `quorate sqlite export`.\n";
@@ -107,19 +107,29 @@ impl Folder {
     /// Why a plain database is not opened, with the command that imports it. `replaces` if a
     /// replicated one has its name.
     pub fn refusal(&self, path: &Path, replaces: bool) -> String {
-        let name = match self.name_of(path) {
-            Ok(name) => name,
-            Err(error) => return error.to_string(),
-        };
-        format!(
-            "{} is a plain SQLite database, which is not replicated. Move it out of the directory, \
-             or import it and start again:\n  quorate sqlite import {}{} {} {}",
-            path.display(),
+        match self.import_command(path, replaces) {
+            Ok(command) => format!(
+                "{} is a plain SQLite database, which is not replicated. Move it out of the \
+                 directory, or import it and start again:\n  {command}",
+                path.display()
+            ),
+            Err(error) => error.to_string(),
+        }
+    }
+
+    /// The command that imports the plain database at this path.
+    ///
+    /// # Errors
+    ///
+    /// As [`Folder::name_of`].
+    pub fn import_command(&self, path: &Path, replaces: bool) -> Result<String, Error> {
+        Ok(format!(
+            "quorate sqlite import {}{} {} {}",
             if replaces { "--replace " } else { "" },
             self.options,
             Folder::quoted(&path.to_string_lossy()),
-            Folder::quoted(&name)
-        )
+            Folder::quoted(&self.name_of(path)?)
+        ))
     }
 
     /// A word for a shell.
@@ -182,6 +192,11 @@ impl Folder {
 
     pub(crate) fn is_adopted() -> bool {
         OF_PROCESS.get().is_some()
+    }
+
+    /// The command's options for the database, each followed by a space; none outside of it.
+    pub(crate) fn adopted_options() -> String {
+        OF_PROCESS.get().map(|folder| format!("{} ", folder.options)).unwrap_or_default()
     }
 
     /// One of the command's settings. The preloaded library keeps them if the program clears its

@@ -31,7 +31,9 @@ mod abandoned;
 mod baton;
 mod classes;
 mod commit;
+mod encrypted;
 mod error;
+mod extension;
 mod file;
 mod files;
 mod folder;
@@ -58,7 +60,11 @@ mod write_lock;
 #[doc(hidden)]
 pub use abandoned::Abandoned;
 pub use classes::CLASSES;
+#[doc(hidden)]
+pub use encrypted::restore_encrypted;
 pub use error::Error;
+#[doc(hidden)]
+pub use extension::load_extension;
 pub use files::{FileInfo, Files};
 #[doc(hidden)]
 pub use folder::{Content, Folder};

@@ -4,10 +4,11 @@
 use std::ffi::{CStr, CString, c_char, c_int, c_void};
 use std::sync::{Arc, OnceLock};
 
+use nix::libc;
 use rusqlite::ffi;
 use tracing::subscriber::NoSubscriber;
 
-use crate::{Error, Files, Folder, folder, vfs};
+use crate::{Error, Files, Folder, extension, folder, vfs};
 
 /// The oldest SQLite whose calls at a commit are those that `methods` expects.
 const OLDEST: c_int = 3_026_000;
@@ -32,9 +33,8 @@ const FUNCTIONS: [(&str, usize); 10] = [
 /// The function by which the command's preloaded library learns that this thread has committed.
 static ON_COMMIT: OnceLock<Option<extern "C" fn()>> = OnceLock::new();
 
-unsafe extern "C" {
-    fn dlsym(scope: *mut c_void, name: Text) -> Option<extern "C" fn()>;
-}
+/// Its function that counts how often the program has closed descriptors of ours.
+static LOSSES: OnceLock<Option<extern "C" fn() -> c_int>> = OnceLock::new();
 
 type Text = *const c_char;
 type Sqlite = *mut ffi::sqlite3;
@@ -179,9 +179,14 @@ impl Library {
     ) -> Option<c_int> {
         let folder = message.is_null().then(Folder::adopt)??;
         quorate::forks::quiet_threads(|_| {});
-        // SAFETY: null stands for all libraries, and the function takes and gives nothing.
-        let on_commit = unsafe { dlsym(std::ptr::null_mut(), c"quorate_run_committed".as_ptr()) };
-        ON_COMMIT.get_or_init(|| on_commit);
+        // The first one asks the loader for a size, and the program's forks wait only until we return.
+        drop(quorate::forks::Thread::named(""));
+        extension::keep_loaded(routines);
+        // SAFETY: the preloaded library gives its functions these types.
+        unsafe {
+            ON_COMMIT.get_or_init(|| preloaded(c"quorate_run_committed"));
+            LOSSES.get_or_init(|| preloaded(c"quorate_run_losses"));
+        }
         // SAFETY: the caller's promise.
         let library = unsafe { Library::from_routines(routines) };
         let registered = library.and_then(|it| vfs::register(it, FOLDER_VFS, None, Some(folder)));
@@ -235,6 +240,25 @@ pub(crate) fn warn(file: &str, text: &str) {
 pub(crate) fn announce_commit() {
     if let Some(Some(on_commit)) = ON_COMMIT.get() {
         on_commit();
+    }
+}
+
+/// Grows when the program has closed our descriptors, as a daemon does. Only the preloaded library
+/// of `quorate sqlite run` can tell.
+pub(crate) fn losses() -> c_int {
+    LOSSES.get().copied().flatten().map_or(0, |count| count())
+}
+
+/// A function of the command's preloaded library.
+///
+/// # Safety
+///
+/// `F` is a pointer to a function of its type.
+unsafe fn preloaded<F>(name: &CStr) -> Option<F> {
+    // SAFETY: the name ends with NUL, and the rest is the caller's promise.
+    unsafe {
+        let address = libc::dlsym(libc::RTLD_DEFAULT, name.as_ptr());
+        (!address.is_null()).then(|| std::mem::transmute_copy(&address))
     }
 }
 

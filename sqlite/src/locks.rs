@@ -23,7 +23,7 @@ use crate::holder::Holder;
 use crate::journal_mode::Switch;
 use crate::library::{announce_commit, warn};
 use crate::write_lock::Waiter;
-use crate::{Error, Files, Folder, Library, together};
+use crate::{Deleted, Error, Files, Folder, Library, together};
 
 /// The offset and length of the read by which SQLite checks its cache after the shared lock.
 const CACHE_CHECK: (u64, usize) = (24, 16);
@@ -75,6 +75,7 @@ impl Link {
 
     /// Keeps and logs the error, and returns SQLite's code.
     pub(crate) fn report(&self, error: Error, otherwise: c_int) -> c_int {
+        let error = Deleted::explain_full(&self.files, error);
         let code = error.code(otherwise);
         self.library.report(&self.name, &error, code);
         let text = match (error == Error::Busy).then(|| self.refused_by()).flatten() {

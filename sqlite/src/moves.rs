@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::file::File;
 use crate::reads::catch_up;
-use crate::{Error, Files, commit, presence};
+use crate::{Error, Files, Folder, commit, presence};
 
 const PREFIX: &str = "%2F";
 
@@ -16,6 +16,9 @@ const KEPT: Duration = Duration::from_secs(24 * 3600);
 
 /// One deletion frees at most this many older ones, so that it stays quick.
 const FREED_MAX: usize = 4;
+
+/// An error names at most this many.
+const NAMED_MAX: usize = 3;
 
 /// A file that was deleted, and can be restored. It shows as `NAME:TIME`.
 #[derive(Clone, Debug)]
@@ -37,6 +40,10 @@ impl Deleted {
     /// As [`Files::list`].
     pub fn all(files: &Files) -> Result<Vec<Deleted>, Error> {
         catch_up(&files.database()?)?;
+        Deleted::all_local(files)
+    }
+
+    fn all_local(files: &Files) -> Result<Vec<Deleted>, Error> {
         let parse = |(stored, bytes): (String, u64)| {
             let (name, time) = stored.strip_prefix(PREFIX)?.split_once(':')?;
             Some(Deleted { name: name.to_owned(), unix_ms: time.parse().ok()?, bytes })
@@ -84,6 +91,26 @@ impl Deleted {
     /// As [`Files::remove`].
     pub fn free(&self, files: &Files, timeout: Duration) -> Result<(), Error> {
         files.remove_stored(&self.stored_name(), timeout)
+    }
+
+    /// Adds the deleted files to the error of a full database, since nothing else shows them.
+    pub(crate) fn explain_full(files: &Files, error: Error) -> Error {
+        let Error::Full(cause) = &error else { return error };
+        let all = Deleted::all_local(files).unwrap_or_default();
+        let Some(oldest) = all.first() else { return error };
+        let mut names: Vec<String> = all.iter().take(NAMED_MAX).map(Deleted::to_string).collect();
+        if all.len() > NAMED_MAX {
+            names.push(format!("and {} more", all.len() - NAMED_MAX));
+        }
+        let bytes: u64 = all.iter().map(|deleted| deleted.bytes).sum();
+        Error::Full(format!(
+            "{cause}. Deleted and replaced SQLite files are kept for a day, and take {bytes} \
+             bytes: {}. Pass --keep-no-copies to `quorate sqlite run`, or free each as in: quorate \
+             sqlite remove {}{}",
+            names.join(", "),
+            Folder::adopted_options(),
+            Folder::quoted(&oldest.to_string())
+        ))
     }
 
     fn of(file: &File) -> Deleted {

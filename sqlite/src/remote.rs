@@ -12,7 +12,7 @@ use quorate::{
     TlsParams, forks,
 };
 
-use crate::{CLASSES, Error, Files, Folder, classes};
+use crate::{CLASSES, Error, Files, Folder, classes, library};
 
 /// How often a guest without a node is given up for a new visit. A cluster without disks that was
 /// restarted is another cluster, which the old guest never follows.
@@ -33,9 +33,22 @@ struct Visit {
     retried: Option<Instant>,
 }
 
-type Known = (u32, Place, Arc<Mutex<Visit>>);
+/// A visit is of no use after a fork, or after the program has closed its descriptors. It is still
+/// kept, since its end would wait for threads that cannot be woken.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Era {
+    forks: u32,
+    losses: i32,
+}
 
-/// Each with the [`forks::depth`] of its process.
+impl Era {
+    fn now() -> Era {
+        Era { forks: forks::depth(), losses: library::losses() }
+    }
+}
+
+type Known = (Era, Place, Arc<Mutex<Visit>>);
+
 static KNOWN: Mutex<Vec<Known>> = Mutex::new(Vec::new());
 
 fn variable(name: &str) -> Option<String> {
@@ -78,7 +91,8 @@ impl Place {
     /// that of `QUORATE_NODE`.
     pub(crate) fn implied(parameter: &dyn Fn(&str) -> Option<String>) -> Result<Place, Error> {
         let has_files = |visit: &Mutex<Visit>| visit.try_lock().is_none_or(|it| it.files.is_some());
-        let is_open = |(depth, _, visit): &&Known| *depth == forks::depth() && has_files(visit);
+        let now = Era::now();
+        let is_open = |(era, _, visit): &&Known| *era == now && has_files(visit);
         let open: Vec<Place> = KNOWN.lock().iter().filter(is_open).map(|it| it.1.clone()).collect();
         let node =
             |name: &str| if name == "node" { variable("QUORATE_NODE") } else { parameter(name) };
@@ -100,11 +114,12 @@ impl Place {
         deadline: Instant,
     ) -> Result<Files, Error> {
         let visit = {
-            let (mut known, depth) = (KNOWN.lock(), forks::depth());
-            let found = known.iter().position(|it| it.0 == depth && it.1 == *self);
+            let now = Era::now();
+            let mut known = KNOWN.lock();
+            let found = known.iter().position(|it| it.0 == now && it.1 == *self);
             let at = found.unwrap_or(known.len());
             if found.is_none() {
-                known.push((depth, self.clone(), Arc::default()));
+                known.push((now, self.clone(), Arc::default()));
             }
             Arc::clone(&known[at].2)
         };

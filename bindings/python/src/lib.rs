@@ -77,6 +77,7 @@ mod _native {
     #[pymodule_init]
     fn init(module: &Bound<'_, PyModule>) -> PyResult<()> {
         super::forks::watch(module)?;
+        super::sqlite::note_import();
         take_keywords::<Table>(module.py())?;
         take_keywords::<Transaction>(module.py())
     }

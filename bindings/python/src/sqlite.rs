@@ -3,11 +3,12 @@
 
 use std::ffi::{c_char, c_int, c_void};
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use pyo3::exceptions::PyKeyboardInterrupt;
 use pyo3::prelude::*;
 use quorate_sqlite::rusqlite::ffi::SQLITE_OK;
-use quorate_sqlite::{Error, Files, Library};
+use quorate_sqlite::{Error, Files, Library, load_extension};
 
 use crate::database::Database;
 use crate::errors::{OrRaise, Raise};
@@ -24,26 +25,50 @@ impl Raise for Error {
 /// The SQLite that has loaded this module as an extension.
 static LOADER: OnceLock<Result<Library, Error>> = OnceLock::new();
 
-/// The entry point for a SQLite that hides its symbols. Python keeps this module loaded.
-///
-/// `quorate sqlite run` also calls it in programs without Python, so it must use nothing of that.
+/// False in the copy of this module that `quorate sqlite extension` and `run` give to programs.
+static IS_IMPORTED: AtomicBool = AtomicBool::new(false);
+
+pub(crate) fn note_import() {
+    IS_IMPORTED.store(true, Ordering::Relaxed);
+}
+
+/// The entry point for a Python whose SQLite hides its symbols. Python keeps this module loaded.
 ///
 /// # Safety
 ///
-/// As [`Library::from_routines`].
+/// The arguments are those that SQLite gives an extension.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn sqlite3_extension_init(
-    _connection: *mut c_void,
+    connection: *mut c_void,
     message: *mut *mut c_char,
     routines: *const c_void,
 ) -> c_int {
-    // SAFETY: the caller's promise.
-    if let Some(code) = unsafe { Library::load_for_folder(message, routines) } {
-        return code;
+    if message.is_null() || !IS_IMPORTED.load(Ordering::Relaxed) {
+        // SAFETY: the caller's promise.
+        return unsafe { sqlite3_quorate_init(connection, message, routines) };
     }
     // SAFETY: the caller's promise.
     LOADER.get_or_init(|| unsafe { Library::from_routines(routines) });
     SQLITE_OK
+}
+
+/// The entry point of the copy, as in the library for C. It must use nothing of Python.
+///
+/// # Safety
+///
+/// As above.
+#[unsafe(no_mangle)]
+unsafe extern "C" fn sqlite3_quorate_init(
+    connection: *mut c_void,
+    message: *mut *mut c_char,
+    routines: *const c_void,
+) -> c_int {
+    quorate::forks::quiet_threads(|_| {});
+    // SAFETY: the caller's promise.
+    unsafe {
+        Library::load_for_folder(message, routines)
+            .unwrap_or_else(|| load_extension(connection, message, routines))
+    }
 }
 
 /// Registers a VFS in the SQLite whose functions `find` gives, or else in the one that has loaded

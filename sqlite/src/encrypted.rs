@@ -1,0 +1,46 @@
+//! Restores a file that an extension such as SQLCipher has encrypted, and that no SQLite here reads.
+
+use std::io::Read;
+use std::time::Duration;
+
+use crate::classes::PAGE_BYTES;
+use crate::file::MAGIC;
+use crate::{Error, Files, commit, presence};
+
+/// An encrypted file starts with its random salt, in the place of SQLite's magic text.
+const SALT_BYTES: usize = MAGIC.len();
+
+/// Replaces a file that no process has open by a copy of it, byte for byte. `check` is called
+/// between the pages, and its error ends the work. Returns the copy's size.
+///
+/// # Errors
+///
+/// [`Error::Invalid`] unless the copy has the file's salt, and as [`crate::Deleted::delete`].
+pub fn restore_encrypted(
+    files: &Files,
+    name: &str,
+    copy: &mut dyn Read,
+    timeout: Duration,
+    check: &dyn Fn() -> Result<(), String>,
+) -> Result<u64, Error> {
+    presence::expect_closed(&files.database()?, &[name], timeout)?;
+    files.write_locked(name, timeout, |file| {
+        let mut salt = [0; SALT_BYTES];
+        file.read(0, &mut salt)?;
+        let mut bytes = 0;
+        loop {
+            let mut page = Vec::with_capacity(PAGE_BYTES);
+            let read = copy.take(PAGE_BYTES as u64).read_to_end(&mut page);
+            read.map_err(|error| error.to_string()).and(check()).map_err(Error::Other)?;
+            if bytes == 0 && (salt == MAGIC || !page.starts_with(&salt)) {
+                return Err(Error::Invalid(format!("it is not a copy of {name:?}")));
+            } else if page.is_empty() {
+                break;
+            }
+            file.write(bytes, &page)?;
+            bytes += page.len() as u64;
+        }
+        file.truncate(bytes)?;
+        commit::commit(&mut [file]).map(|()| bytes)
+    })
+}
