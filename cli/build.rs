@@ -5,8 +5,22 @@ use std::path::Path;
 use std::process::Command;
 
 const FOLDER: &str = "src/sqlite/run/preload";
-const SOURCES: [&str; 9] =
-    ["ask", "files", "locking", "moving", "objects", "reading", "sizes", "sqlite", "start"];
+const SOURCES: [&str; 14] = [
+    "ask",
+    "closing",
+    "descriptors",
+    "directories",
+    "files",
+    "loading",
+    "locking",
+    "moving",
+    "objects",
+    "reading",
+    "sizes",
+    "sqlite",
+    "start",
+    "uploads",
+];
 
 fn main() {
     println!("cargo::rerun-if-changed={FOLDER}");

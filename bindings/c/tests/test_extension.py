@@ -73,6 +73,10 @@ def perl(uri, program=""):
     return run("perl", "-e", PERL + program, LIBRARY, uri)
 
 
+def test_the_command_prints_the_path_of_the_extension():
+    assert Path(run(QUORATE, "sqlite", "extension").strip()).samefile(f"{LIBRARY}.so")
+
+
 def test_perl_writes_and_a_worker_in_the_shell_reads(node):
     program = """
         $app->do("CREATE VIRTUAL TABLE note USING fts5(text)");

@@ -53,6 +53,40 @@ def test_a_shared_sqlite_is_replicated(empty_owner: quorate.Database, way: str) 
         assert app.execute("SELECT n FROM t").fetchall() == [(7,)]
 
 
+@pytest.mark.parametrize("is_guest", [False, True])
+def test_a_daemon_connects_again_after_closing_all_descriptors(
+    share_dir: Path, is_guest: bool
+) -> None:
+    program = """import time
+make("data/a.db"), os.closerange(3, 1024)
+logs = [open(f"log{number}", "w") for number in range(900)]
+make("data/b.db")
+began = time.process_time()
+time.sleep(2)
+print(read("data/a.db"), time.process_time() - began < 1)
+for log in logs: assert os.path.samestat(os.fstat(log.fileno()), os.stat(log.name))"""
+    (address,) = free_addresses(1)
+    with Child(*COMMAND, *f"serve --share d --listen {address}".split()):
+        ended = python(program, flags=f"--node {address}" if is_guest else "")
+    assert output(ended) == "7 True\n", "the threads that lost their descriptors are idle"
+    assert not any(log.stat().st_size for log in Path().glob("log*"))
+
+
+def test_the_extension_is_loaded_by_its_path(empty_owner: quorate.Database) -> None:
+    path = output(run(*COMMAND, "sqlite", "extension")).strip()
+    program = f"""import ctypes, signal
+lib, db = ctypes.CDLL("libsqlite3.so.0"), ctypes.c_void_p()
+lib.sqlite3_open(b":memory:", ctypes.byref(db)), lib.sqlite3_enable_load_extension(db, 1)
+assert lib.sqlite3_load_extension(db, {path.encode()!r}, None, None) == 0
+assert lib.sqlite3_exec(db, b"SELECT quorate_error()", None, None, None) == 0
+lib.sqlite3_close(db)
+make("file:app?vfs=quorate&attach=d")
+# Only this thread could take the signal.
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM]), os.kill(os.getpid(), signal.SIGTERM)
+print(read("file:app?vfs=quorate&attach=d"), len(os.listdir("/proc/self/task")) > 1)"""
+    assert output(run(sys.executable, "-c", HEAD + program)) == "7 True\n"
+
+
 def test_a_cleared_secret_stays_hidden_from_the_program(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("QUORATE_SECRET", SECRET)
     program = """import ctypes

@@ -23,6 +23,18 @@ pytestmark = pytest.mark.usefixtures("run_place")
 ALLOW = "--allow-delete"
 UNTIL_ANNOUNCED = 0.5  # seconds; a background thread tells the leader of a first connection
 
+#: Overwrites e.db with the file ``secret``, within a transaction of SQLite's.
+WRITES_PAGES = """from ctypes import *
+lib, db, file = CDLL("libsqlite3.so.0"), c_void_p(), POINTER(POINTER(c_void_p))()
+assert lib.sqlite3_open(b"data/e.db", byref(db)) == 0
+assert lib.sqlite3_exec(db, b"BEGIN EXCLUSIVE", None, None, None) == 0
+FILE_POINTER, SYNC, COMMIT = 7, 21, 22
+lib.sqlite3_file_control(db, b"main", FILE_POINTER, byref(file))
+write = CFUNCTYPE(c_int, c_void_p, c_char_p, c_int, c_int64)(file[0][3])
+data = open("secret", "rb").read()
+assert write(file, data, len(data), 0) == 0
+assert [lib.sqlite3_file_control(db, b"main", it, None) for it in (SYNC, COMMIT)] == [0, 0]"""
+
 
 @pytest.fixture
 def db(empty_owner: quorate.Database) -> quorate.Database:
@@ -98,11 +110,47 @@ except BlockingIOError: assert len(open("data/a.db", "rb").read()) > 8192"""
 
 def test_a_file_that_was_opened_earlier_gives_the_rows(db: quorate.Database) -> None:
     program = """import tempfile
-for get in lambda file: file.read(), lambda file: os.read(file.fileno(), 9000):
+for get in (
+    lambda file: file.read(),
+    lambda file: os.read(file.fileno(), 9000),
+    lambda file: os.read(file.fileno(), 3) + os.read(file.fileno(), 9000),
+    lambda file: os.pread(file.fileno(), 9000, 192) + os.read(file.fileno(), 192),
+):
     file = tempfile.NamedTemporaryFile(dir="data", delete=False)
     make(file.name)
-    print(len(get(file)))"""
-    assert output(python(program)) == "8192\n8192\n"
+    data = get(file)
+    print(len(data), b"SQLite format 3" in data)"""
+    assert output(python(program)) == "8192 True\n" * 4
+
+
+def test_a_lock_from_before_the_first_commit_holds_until_the_close(db: quorate.Database) -> None:
+    program = """import fcntl
+with open("data/new.db", "w+b") as file:
+    fcntl.flock(file, fcntl.LOCK_EX), make(file.name)
+    print(len(file.read()), os.system("flock -n data/new.db true") == 0)
+print(os.system("flock -n data/new.db true") == 0)"""
+    assert output(python(program)) == "8192 False\nTrue\n"
+
+
+def test_the_mode_of_an_open_database_is_changed(db: quorate.Database) -> None:
+    output(python("os.fchmod(os.open('data/a.db', os.O_RDONLY), 0o640)"))
+    assert Path("data/a.db").stat().st_mode & 0o777 == 0o640
+
+
+def test_an_encrypted_database_is_exported_and_restored(db: quorate.Database) -> None:
+    """Random pages stand for those of SQLCipher. SQLite's own VFS interface writes them."""
+    secret = os.urandom(3 * 4096)
+    Path("secret").write_bytes(secret)
+    output(python(WRITES_PAGES))
+    output(command("export e.db copy"))
+    assert Path("copy").read_bytes() == secret
+    Path("older").write_bytes(older := secret[:16] + os.urandom(2 * 4096 - 16))
+    Path("other").write_bytes(os.urandom(4096))
+    for line in "import older e.db", "import --replace other e.db", "import --replace older a.db":
+        assert "it is encrypted" in command(line).stderr
+    assert "not checked" in command("import --replace older e.db").stderr
+    output(command("export --force e.db copy"))
+    assert Path("copy").read_bytes() == older
 
 
 def test_a_guest_archives_a_growing_database_at_its_first_try() -> None:
@@ -189,7 +237,7 @@ subprocess.run(["rm", "-r", "data"])
 print(*os.listdir("data"), read("data/a.db"))
 subprocess.run(["mv", "data", "old"]), os.rename(os.getcwd(), os.getcwd() + "-old")
 """
-    ended = python(program)
+    ended = python(program, flags="--strict")
     assert (ended.stdout, list(sqlite.files(db))) == ("a.db 7\n", ["a.db"]), ended.stderr
     assert ended.stderr.count(f"pass {ALLOW}") == 3
     assert ended.stderr.count("it contains replicated databases") == 2

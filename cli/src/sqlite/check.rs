@@ -50,7 +50,6 @@ fn other_kind(start: &[u8], length: u64) -> &'static str {
     let has_sql = ["CREATE TABLE", "INSERT INTO", "DROP TABLE", "PRAGMA ", "BEGIN TRANSACTION"]
         .iter()
         .any(|words| text.contains(words));
-    let is_random = start.iter().take(512).collect::<HashSet<_>>().len() > 192;
     match OTHER_KINDS.iter().find(|(magic, _)| start.starts_with(magic)) {
         Some((_, kind)) => kind,
         None if start.is_empty() => {
@@ -61,12 +60,18 @@ fn other_kind(start: &[u8], length: u64) -> &'static str {
         }
         None if is_text && has_sql => "SQL text. Load it with `quorate query --file NAME < FILE`",
         None if is_text => "text, not a SQLite file. For CSV and JSON, use `quorate import`",
-        None if is_random && length.is_multiple_of(512) => {
+        None if looks_encrypted(start, length) => {
             "encrypted, or not a SQLite file. Decrypt it first, for example with SQLCipher's \
              sqlcipher_export"
         }
         None => "not a SQLite file, or its header is damaged",
     }
+}
+
+/// True for whole pages of random bytes.
+pub(super) fn looks_encrypted(start: &[u8], length: u64) -> bool {
+    let is_random = start.iter().take(512).collect::<HashSet<_>>().len() > 192;
+    is_random && length.is_multiple_of(512) && !start.starts_with(SQLITE_MAGIC)
 }
 
 /// Reads the whole file, and refuses a damaged one.

@@ -9,8 +9,8 @@ use std::path::{self, Path};
 use std::time::{Duration, Instant};
 
 use quorate_sqlite::rusqlite::backup::{Backup, StepResult};
-use quorate_sqlite::rusqlite::{self, Connection, OpenFlags};
-use quorate_sqlite::{Error, Files, Folder};
+use quorate_sqlite::rusqlite::{self, Connection, ErrorCode, OpenFlags};
+use quorate_sqlite::{Error, Files, Folder, Snapshot};
 
 use super::options::{Export, Import};
 use super::plain::{Plain, begin_reading, beside};
@@ -34,6 +34,9 @@ pub(super) fn import(options: &Import) -> Result<(), Failure> {
     let name = options.name.as_deref().unwrap_or(&stem);
     let refused = |why| Failure::new(format!("{}: {why}\nNothing was changed.", file.display()));
     interrupt::catch(false);
+    if let Some(outcome) = super::encrypted::import(options, name) {
+        return outcome;
+    }
     // Before the database is opened, which may create a folder and classes.
     let plain = Plain::open(file, options.quiet).map_err(refused)?;
     Files::check_name(name)?;
@@ -80,8 +83,17 @@ pub(super) fn export(options: &Export) -> Result<(), Failure> {
     let failed = |error: io::Error| whole_file::failed(path, &error.to_string());
     expect_free(path, *force)?;
     let opened = super::open(&Source { read_only: true, ..options.source.clone() }, None)?;
-    let from = Files::of(&opened.database).connect_with(name, OpenFlags::SQLITE_OPEN_READ_ONLY)?;
-    let bytes = begin_reading(&from).map_err(failure)?;
+    let files = Files::of(&opened.database);
+    let from = files.connect_with(name, OpenFlags::SQLITE_OPEN_READ_ONLY)?;
+    let (bytes, encrypted) = match begin_reading(&from) {
+        // Without its key, such a file can only be copied byte for byte.
+        Err(error) if error.sqlite_error_code() == Some(ErrorCode::NotADatabase) => {
+            let snapshot = Snapshot::of(&files, name)?;
+            output::note("note: the file is encrypted or damaged, so it is copied as it is");
+            (snapshot.bytes, Some(snapshot))
+        }
+        begun => (begun.map_err(failure)?, None),
+    };
     if bytes == 0 {
         return Err(Error::Missing(name.clone()).into());
     }
@@ -91,6 +103,10 @@ pub(super) fn export(options: &Export) -> Result<(), Failure> {
     let draft = tempfile::Builder::new().prefix(DRAFT[0]).suffix(DRAFT[1]).tempfile_in(&folder);
     let draft = draft.map_err(|error| whole_file::no_draft(path, &error))?;
     let fill = || {
+        if let Some(snapshot) = &encrypted {
+            snapshot.write_to(&mut draft.as_file())?;
+            return interrupt::check().map_err(Failure::new);
+        }
         // `quorate sqlite run` would refuse a lock in its folder, and the draft needs none.
         let to =
             Connection::open_with_flags_and_vfs(draft.path(), OpenFlags::default(), "unix-none");

@@ -3,6 +3,7 @@
 mod check;
 mod copy;
 mod deleted;
+mod encrypted;
 pub(crate) mod options;
 mod plain;
 #[cfg_attr(not(target_os = "linux"), path = "run/unsupported.rs")]
@@ -34,6 +35,7 @@ pub(crate) fn run(action: &Action, program: &[OsString]) -> u8 {
             source::unnamed("--db PATH, --attach NAME or --node ADDR")
         }
         Action::Run(options) => run::run(options, program),
+        Action::Extension => status(run::print_extension()),
         Action::Companion { process, target } => status(run::accompany(target, *process)),
         Action::Import(options) => interrupt::deferring_sigterm(|| status(copy::import(options))),
         Action::Export(options) => interrupt::deferring_sigterm(|| status(copy::export(options))),

@@ -14,6 +14,9 @@ pub(crate) enum Action {
     /// Run a program, and replicate the SQLite databases that it keeps in a directory
     #[command(after_help = RUN_HELP)]
     Run(Run),
+    /// Print the path of the SQLite extension, which drivers in any language can load
+    #[command(after_help = EXTENSION_HELP)]
+    Extension,
     /// Copy a SQLite file into the database, in one transaction
     Import(Import),
     /// Copy a consistent snapshot of a SQLite file out of the database
@@ -77,6 +80,10 @@ pub(crate) struct Run {
     /// undoes a deletion
     #[arg(long)]
     pub(super) allow_delete: bool,
+
+    /// Free a deleted or replaced database at once, instead of keeping it for a day
+    #[arg(long, requires = "allow_delete")]
+    pub(super) keep_no_copies: bool,
 
     /// The program and its arguments
     #[arg(value_name = "PROGRAM", last = true, required = true)]
@@ -146,6 +153,13 @@ pub(crate) struct Export {
     #[command(flatten)]
     pub(super) source: Source,
 }
+
+const EXTENSION_HELP: &str = "\
+A program loads it once, on any connection. Then it can open
+  file:app?vfs=quorate&node=127.0.0.1:7000
+
+Example:
+  QUORATE_EXTENSION=$(quorate sqlite extension) node server.js";
 
 const RUN_HELP: &str = "\
 Examples:

@@ -67,7 +67,7 @@ impl Plain {
 
 /// The real path, beside which the logs lie, and the first bytes. It must run before SQLite opens
 /// the file, since closing a file ends all locks that the process has on it.
-fn start_of(path: &Path) -> io::Result<(PathBuf, Vec<u8>)> {
+pub(super) fn start_of(path: &Path) -> io::Result<(PathBuf, Vec<u8>)> {
     let mut start = Vec::new();
     File::open(path)?.take(4096).read_to_end(&mut start)?;
     Ok((path.canonicalize()?, start))

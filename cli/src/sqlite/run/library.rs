@@ -17,15 +17,19 @@ use quorate_sqlite::Folder;
 
 use super::{elf, failed};
 use crate::failure::Failure;
+use crate::output;
 
 const PRELOAD: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/preload.so"));
 const FOR_NODE: &[u8] = include_bytes!("node.js");
 
 const SONAME: &str = "libquorate.so.1";
 
+/// SQLite derives the name of an extension's entry point from its file's.
+pub(super) const PRELOAD_NAME: &str = "quorate-run.so";
+const MODULE_NAME: &str = "quorate.so";
+
 /// The files that a program loads.
 pub(super) struct Preload {
-    /// SQLite derives the name of an extension's entry point from this file's.
     extension: PathBuf,
     for_node: PathBuf,
     library: PathBuf,
@@ -35,7 +39,7 @@ impl Preload {
     pub(super) fn install() -> Result<Preload, Failure> {
         let found = find()?;
         let cache = cache()?;
-        let (extension, for_node) = (cache.join("quorate-run.so"), cache.join("node.cjs"));
+        let (extension, for_node) = (cache.join(PRELOAD_NAME), cache.join("node.cjs"));
         for (path, bytes) in [(&extension, PRELOAD), (&for_node, FOR_NODE)] {
             if !fs::read(path).is_ok_and(|there| there == bytes) {
                 replace(path, bytes, SystemTime::now()).map_err(|error| failed(path, &error))?;
@@ -48,12 +52,7 @@ impl Preload {
                 copy_library(&library, &copy, |_| Some(())).map_err(|it| failed(&copy, &it))?;
                 copy
             }
-            Found::Module(module) => {
-                let copy = cache.join("module.so");
-                copy_library(&module, &copy, elf::make_python_optional)
-                    .map_err(|error| failed(&copy, &error))?;
-                copy
-            }
+            Found::Module(module) => copy_module(&module, &cache)?,
         };
         Ok(Preload { extension, for_node, library })
     }
@@ -73,6 +72,16 @@ impl Preload {
         program.env(Folder::variable("extension"), &self.extension);
         program.env(Folder::variable("library"), &self.library);
     }
+}
+
+/// Runs `quorate sqlite extension`.
+pub(in crate::sqlite) fn print_extension() -> Result<(), Failure> {
+    let path = match find()? {
+        Found::Library(library) => library,
+        Found::Module(module) => copy_module(&module, &cache()?)?,
+    };
+    output::line(&path.to_string_lossy());
+    Ok(())
 }
 
 enum Found {
@@ -154,7 +163,7 @@ fn cache() -> Result<PathBuf, Failure> {
     let for_root = geteuid().is_root().then(|| places(Some("/var/cache")).find(is_public));
     for_root.flatten().or_else(|| places(None).find(is_fit)).ok_or_else(|| {
         Failure::new(
-            "no usable cache directory for the preloaded files. Set XDG_CACHE_HOME to a directory \
+            "no usable cache directory for the files to load. Set XDG_CACHE_HOME to a directory \
              that you own, without spaces in its path, on a file system without noexec",
         )
     })
@@ -164,6 +173,12 @@ fn cache() -> Result<PathBuf, Failure> {
 fn is_reachable(path: &Path) -> bool {
     let is_closed = |it: fs::Metadata| it.mode() & if it.is_dir() { 0o1 } else { 0o4 } == 0;
     !geteuid().is_root() || !path.ancestors().any(|part| part.metadata().is_ok_and(is_closed))
+}
+
+fn copy_module(module: &Path, cache: &Path) -> Result<PathBuf, Failure> {
+    let copy = cache.join(MODULE_NAME);
+    copy_library(module, &copy, elf::make_python_optional).map_err(|it| failed(&copy, &it))?;
+    Ok(copy)
 }
 
 fn copy_library(library: &Path, copy: &Path, adapt: fn(&mut [u8]) -> Option<()>) -> io::Result<()> {

@@ -9,18 +9,23 @@
 //!
 //! Since the command becomes the program, signals and the exit status need no forwarding.
 
+mod bypasses;
 mod catalog;
 mod companion;
 mod copying;
 mod elf;
+mod launch;
 mod library;
 mod moving;
 mod placeholders;
 mod processes;
 mod service;
+mod uploads;
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
+use std::os::fd::OwnedFd;
 use std::os::unix::process::CommandExt as _;
 use std::path::{self, Path};
 use std::process::Command;
@@ -32,12 +37,14 @@ use quorate_sqlite::Folder;
 use super::options::{Run, Target};
 use crate::failure::Failure;
 use crate::{output, source};
+use bypasses::Watch;
 use catalog::Catalog;
 use library::Preload;
 use placeholders::Survey;
 use service::Door;
 
 pub(super) use companion::accompany;
+pub(super) use library::print_extension;
 
 /// The exit statuses of `env`, which a program seldom has itself.
 const FAILED: u8 = 125;
@@ -75,7 +82,7 @@ fn prepare(options: &Run, again: &[OsString]) -> Result<Command, Failure> {
     catalog.connect()?;
     create_folder(&target.folder)?;
     let folder = folder_of(target)?;
-    let survey = Survey::of(&folder);
+    let survey = Survey::of(&folder, &BTreeSet::new());
     let names = catalog.names()?;
     drop(catalog);
     survey.retire_imported(&folder, &names)?;
@@ -83,16 +90,32 @@ fn prepare(options: &Run, again: &[OsString]) -> Result<Command, Failure> {
 
     let unstarted = |error| Failure::new(format!("cannot start the companion process: {error}"));
     let Door { listener, name, token } = Door::open().map_err(unstarted)?;
-    let mut companion = companion::command(target, &folder, listener, again);
+    let mut companion = companion::command(target, &folder, again);
     let mut program = Command::new(&command[0]);
     for command in [&mut companion, &mut program] {
         command.env(Folder::variable("socket"), &name).env(Folder::variable("token"), &token);
         pass_settings(options, &folder, command);
         pass_credentials(target, command);
     }
-    companion.status().map_err(unstarted)?;
+    let [inotify, watched] = watch(&folder, &names).map_err(unstarted)?;
+    launch::start(&companion, [listener.into(), inotify, watched]).map_err(unstarted)?;
     preload.apply(program.args(&command[1..]));
     Ok(program)
+}
+
+/// Starts watching the placeholders now, since a short program ends before the companion is ready.
+fn watch(folder: &Folder, names: &BTreeSet<String>) -> io::Result<[OwnedFd; 2]> {
+    let placeholders: Vec<_> = names.iter().filter_map(|name| folder.path_of(name)).collect();
+    let begin = || {
+        let mut watch = Watch::new()?;
+        let _ = watch.follow(folder, &placeholders); // the companion tries again, and warns
+        watch.hand_over()
+    };
+    begin().or_else(|error| {
+        output::note(&bypasses::unwatched(&error));
+        let nothing = || fs::File::open("/dev/null").map(OwnedFd::from);
+        Ok([nothing()?, nothing()?])
+    })
 }
 
 fn pass_settings(options: &Run, folder: &Folder, command: &mut Command) {
@@ -108,6 +131,7 @@ fn pass_settings(options: &Run, folder: &Folder, command: &mut Command) {
         ("max_age", options.max_age.map(|seconds| seconds.to_string())),
         ("strict", flag(options.strict)),
         ("allow_delete", flag(options.allow_delete)),
+        ("keep_no_copies", flag(options.keep_no_copies)),
     ] {
         match value {
             Some(value) => command.env(Folder::variable(name), value),
@@ -168,6 +192,6 @@ fn pass_credentials(target: &Target, command: &mut Command) {
     }
 }
 
-fn failed(path: &Path, error: &std::io::Error) -> Failure {
+fn failed(path: &Path, error: &io::Error) -> Failure {
     Failure::new(format!("{}: {error}", path.display()))
 }

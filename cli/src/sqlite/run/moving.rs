@@ -21,6 +21,8 @@ pub(super) struct Moves<'c> {
     pub(super) folder: &'c Folder,
     /// `--allow-delete`.
     pub(super) is_allowed: bool,
+    /// False with `--keep-no-copies`.
+    pub(super) keeps_copies: bool,
     pub(super) timeout: Duration,
     /// Held while the placeholders are updated, which must not bring back one that has just gone.
     pub(super) turn: &'c Mutex<()>,
@@ -33,7 +35,7 @@ impl Moves<'_> {
     pub(super) fn delete(&self, path: &Path) -> Answer {
         self.change(path, NOT_DELETED, |files, name| {
             let deleted = Deleted::delete(files, name, self.timeout)?;
-            Ok(self.note("was deleted on all nodes", &deleted))
+            Ok(self.keep_or_free(files, "was deleted on all nodes", &deleted))
         })
     }
 
@@ -47,7 +49,7 @@ impl Moves<'_> {
             let new = self.folder.name_of(to)?;
             let replaced = quorate_sqlite::rename(files, [name, &new], replaces, self.timeout)?;
             let what = format!("has replaced {} on all nodes", to.display());
-            Ok(replaced.map(|it| self.note(&what, &it)).unwrap_or_default())
+            Ok(replaced.map(|it| self.keep_or_free(files, &what, &it)).unwrap_or_default())
         })
     }
 
@@ -59,22 +61,6 @@ impl Moves<'_> {
         let why = "it is a replicated database, and the other file is not. Use `quorate sqlite \
                    import --replace`";
         Answer::refusal(Errno::EPERM, format!("{NOT_RENAMED}: {why}"))
-    }
-
-    pub(super) fn rename_directory(&self, path: &Path) -> Answer {
-        let names = match self.catalog.names() {
-            Ok(names) => names,
-            Err(why) => {
-                return Answer::refusal(Errno::EPERM, format!("was not renamed: {}", why.message));
-            }
-        };
-        let mut paths = names.iter().filter_map(|name| self.folder.path_of(name));
-        if !paths.any(|inner| inner.starts_with(path)) {
-            return Answer::ordinary();
-        }
-        let text = "was not renamed: it contains replicated databases. Rename them one by one, \
-                    with --allow-delete";
-        Answer::refusal(Errno::EPERM, text)
     }
 
     /// None if the path has no database. In doubt it has one.
@@ -111,10 +97,18 @@ impl Moves<'_> {
         answer
     }
 
-    fn note(&self, what: &str, deleted: &Deleted) -> Answer {
+    fn keep_or_free(&self, files: &Files, what: &str, deleted: &Deleted) -> Answer {
         let (options, name) = (&self.folder.options, Folder::quoted(&deleted.to_string()));
-        let text =
-            format!("{what}. To undo that within a day: quorate sqlite restore {options} {name}");
+        let text = if self.keeps_copies {
+            format!("{what}. To undo that within a day: quorate sqlite restore {options} {name}")
+        } else if let Err(error) = deleted.free(files, self.timeout) {
+            format!(
+                "{what}, but its memory was not freed: {error}. To free it: quorate sqlite remove \
+                 {options} {name}"
+            )
+        } else {
+            what.to_owned()
+        };
         Answer { text, ..Answer::default() }
     }
 }

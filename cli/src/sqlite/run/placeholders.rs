@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 use quorate_sqlite::{Content, Folder};
 
 use super::super::copy::is_draft;
 use super::super::plain::beside;
-use super::failed;
+use super::{failed, uploads};
 use crate::failure::Failure;
 use crate::output;
 
@@ -22,14 +23,20 @@ pub(super) struct Survey {
     placeholders: Vec<(PathBuf, fs::Metadata)>,
     /// The snapshots that programs have copied here.
     pub(super) copies: Vec<PathBuf>,
+    /// The SQLite files that programs have stored here as ordinary files.
+    pub(super) uploads: Vec<PathBuf>,
     pub(super) plain: Vec<PathBuf>,
     /// The symbolic links that lead to a folder or a plain database outside.
     pub(super) exits: Vec<PathBuf>,
+    /// How long the walk through the folder took.
+    pub(super) walk: Duration,
 }
 
 impl Survey {
-    /// Follows no symbolic link, and passes over what it may not read.
-    pub(super) fn of(folder: &Folder) -> Survey {
+    /// Follows no symbolic link, and passes over what it may not read. `reported` has the plain
+    /// databases of the last survey.
+    pub(super) fn of(folder: &Folder, reported: &BTreeSet<PathBuf>) -> Survey {
+        let began = Instant::now();
         let (mut survey, mut folders) = (Survey::default(), vec![folder.path.clone()]);
         while let Some(next) = folders.pop() {
             for entry in fs::read_dir(next).into_iter().flatten().flatten() {
@@ -53,8 +60,14 @@ impl Survey {
                 }
             }
         }
+        survey.walk = began.elapsed();
         survey.plain.sort();
+        survey.uploads = uploads::take(folder, &mut survey.plain, reported);
         survey
+    }
+
+    pub(super) fn placeholders(&self) -> Vec<PathBuf> {
+        self.placeholders.iter().map(|(path, _)| path.clone()).collect()
     }
 
     /// Refuses the plain databases, unless all are imported. Then it renames them: nothing proves
@@ -70,7 +83,7 @@ impl Survey {
         if !refusals.is_empty() {
             return Err(Failure::new(refusals.join("\n")));
         }
-        let hiding = self.copies.iter().filter(|path| !is_new(path));
+        let hiding = self.copies.iter().chain(&self.uploads).filter(|path| !is_new(path));
         self.plain.iter().chain(hiding).try_for_each(|path| retire(path))
     }
 
@@ -181,7 +194,11 @@ mod tests {
         for name in ["own.db", "other.db"] {
             Folder::mark(&folder.path.join(name)).unwrap();
         }
-        let warnings = Survey::of(&folder).update(&folder, &BTreeSet::new(), &["own.db".into()]);
+        let warnings = Survey::of(&folder, &BTreeSet::new()).update(
+            &folder,
+            &BTreeSet::new(),
+            &["own.db".into()],
+        );
         assert!(matches!(&warnings[..], [only] if only.contains("other.db")), "{warnings:?}");
         assert_eq!(fs::read_dir(&folder.path).unwrap().count(), 0);
     }

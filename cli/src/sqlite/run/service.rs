@@ -5,7 +5,7 @@
 //! the database's size, the seconds and nanoseconds of its time, and the length of a text), that
 //! text, and for `read` the database.
 //!
-//! The companion may have more rights than the program, so no request makes it touch a path.
+//! The companion may have more rights than the program, so no request makes it change a path.
 
 use std::ffi::OsStr;
 use std::io::{self, Read as _, Write as _};
@@ -17,8 +17,9 @@ use std::thread;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use nix::errno::Errno;
-use quorate_sqlite::{Error, Snapshot};
+use quorate_sqlite::{Content, Error, Snapshot};
 
+use super::bypasses::Announced;
 use super::copying::Copies;
 use super::moving::Moves;
 use crate::failure::Failure;
@@ -59,6 +60,7 @@ pub(super) struct Service<'c> {
     pub(super) token: String,
     pub(super) copies: Copies<'c>,
     pub(super) moves: Moves<'c>,
+    pub(super) announced: &'c Announced,
 }
 
 impl Door {
@@ -129,6 +131,15 @@ impl Service<'_> {
         });
     }
 
+    /// Looks at a file for a program that would lose its locks by opening it.
+    fn recognise(&self, path: &Path) -> Answer {
+        let is_inside = self.moves.folder.name_of(path).is_ok();
+        match is_inside && matches!(Content::at(path), Ok(Content::Placeholder)) {
+            true => Answer::default(),
+            false => Answer::ordinary(),
+        }
+    }
+
     fn converse(&self, mut stream: UnixStream) -> io::Result<()> {
         stream.set_read_timeout(Some(PATIENCE))?;
         stream.set_write_timeout(Some(PATIENCE))?;
@@ -149,13 +160,23 @@ impl Service<'_> {
             b"delete" => self.moves.delete(path),
             b"rename" => self.moves.rename(path, other, true),
             b"rename anew" => self.moves.rename(path, other, false),
-            b"rename directory" => self.moves.rename_directory(path),
+            b"recognise" => self.recognise(path),
+            b"hooked" => Answer::default(),
             b"replace" => self.moves.replace(path),
             _ => Answer::refusal(
                 Errno::ENOSYS,
                 "was not used: Quorate was upgraded. Restart the application",
             ),
         };
+        if answer.code.is_none() {
+            match verb {
+                b"hooked" | b"delete" => self.announced.add(path),
+                b"rename" | b"rename anew" => {
+                    [path, other].into_iter().for_each(|it| self.announced.add(it))
+                }
+                _ => {}
+            }
+        }
         // The program may have been killed while its deletion went on.
         let news = (answer.code.is_none() && answer.snapshot.is_none() && !answer.text.is_empty())
             .then(|| format!("quorate: {} {}", path.display(), answer.text));

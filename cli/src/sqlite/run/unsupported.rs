@@ -16,6 +16,10 @@ pub(super) fn run(_: &Run, _: &[OsString]) -> u8 {
     FAILED
 }
 
+pub(super) fn print_extension() -> Result<(), Failure> {
+    Err(Failure::new("the extension for SQLite needs Linux. Use a Linux container"))
+}
+
 pub(super) fn accompany(_: &Target, _: u32) -> Result<(), Failure> {
     Err(Failure::new(REFUSAL))
 }

@@ -7,8 +7,6 @@
 #include <sys/mman.h>
 #include <sys/syscall.h>
 
-#define PLACEHOLDER_BYTES 180
-
 /* The file in memory is named "quorate:PROCESS:PATH", and its link has these around that. */
 #define SNAPSHOT "quorate:"
 #define LINK_START "/memfd:" SNAPSHOT
@@ -76,17 +74,21 @@ int may_be_placeholder(const struct stat *found) {
     return S_ISREG(found->st_mode) && found->st_size == PLACEHOLDER_BYTES;
 }
 
+/* As Folder::is_signed. */
+int is_signed(const struct stat *found) {
+    return may_be_placeholder(found) &&
+           (ino_t)found->st_mtim.tv_nsec == found->st_ino % 999999999 + 1;
+}
+
 int is_open_placeholder(int file, char path[PATH_MAX]) {
-    char start[sizeof PLACEHOLDER - 1];
+    char text[PLACEHOLDER_BYTES];
     struct stat found;
     if (real_fstat(file, &found) || !path_of(file, path) || !within_folder(path)) return 0;
-    /* As Folder::is_signed. Reading the file would end the process's locks on it. */
-    if ((ino_t)found.st_mtim.tv_nsec == found.st_ino % 999999999 + 1) return 1;
-    int readable = NEXT(openat)(AT_FDCWD, path, O_RDONLY | O_CLOEXEC);
-    if (readable < 0) return 0;
-    ssize_t length = NEXT(read)(readable, start, sizeof start);
-    NEXT(close)(readable);
-    return length == sizeof start && !memcmp(start, PLACEHOLDER, sizeof start);
+    if (is_signed(&found)) return 1;
+    /* The file is not opened again, since closing that would end the process's locks on it. */
+    ssize_t length = NEXT(pread)(file, text, sizeof text, 0);
+    if (length < 0) return !ask("recognise", path, "", -1).code;
+    return length == sizeof text && !memcmp(text, PLACEHOLDER, sizeof text);
 }
 
 int is_placeholder(int base, const char *name, int flags, char path[PATH_MAX]) {
@@ -100,6 +102,13 @@ int is_placeholder(int base, const char *name, int flags, char path[PATH_MAX]) {
     }
     errno = before;
     return is_one;
+}
+
+/* Only a file in memory has seals. */
+int may_be_snapshot(int file) {
+    int before = errno, seals = NEXT(fcntl)(file, F_GET_SEALS);
+    errno = before;
+    return seals > F_SEAL_SEAL;
 }
 
 pid_t snapshot_of(int file, char path[PATH_MAX]) {

@@ -1,5 +1,6 @@
 /* Deleting, renaming and linking a database. The companion refuses that, or does it on all nodes.
- * Then the placeholder follows here, with the program's own rights. */
+ * Then the placeholder follows here, with the program's own rights. The mode and the owner are only
+ * the placeholder's. */
 #include "preload.h"
 
 /* What is left to do, unless it is -1 for a failure. */
@@ -53,28 +54,13 @@ STAND_IN(int, remove, const char *name) {
     return state < 0 ? -1 : finish(state, NEXT(remove)(name));
 }
 
-/* Its databases would stay behind, under their old names. */
-static int check_directory(int base, const char *name, char path[PATH_MAX]) {
-    int before = errno;
-    int directory = NEXT(openat)(base, name, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-    int is_found = directory >= 0 && path_of(directory, path) && strlen(path) < PATH_MAX - 1;
-    if (directory >= 0) NEXT(close)(directory);
-    const char *folder = setting("FOLDER");
-    int is_inside = is_found && within_folder(strcat(path, "/"));
-    int is_above = is_found && folder && !strncmp(folder, path, strlen(path));
-    int code = is_inside || is_above ? ask("rename directory", path, "", -1).code : 0;
-    errno = code == EPERM ? code : before;
-    return code == EPERM ? -1 : ORDINARY;
-}
-
 static int before_renaming(int from_base, const char *from, int to_base, const char *to,
-                           unsigned flags) {
-    char source[PATH_MAX], target[PATH_MAX];
+                           unsigned flags, char source[PATH_MAX], char target[PATH_MAX]) {
     struct stat there;
     if (!from || !to) return ORDINARY;
     if (!is_placeholder(from_base, from, AT_SYMLINK_NOFOLLOW, source)) {
         if (flags & RENAME_NOREPLACE || !is_placeholder(to_base, to, AT_SYMLINK_NOFOLLOW, target)) {
-            return check_directory(from_base, from, source);
+            return ORDINARY;
         }
         return have_done("replace", target, "");
     }
@@ -87,16 +73,31 @@ static int before_renaming(int from_base, const char *from, int to_base, const c
     return have_done(flags ? "rename anew" : "rename", source, target);
 }
 
+static int rename_at(int from_base, const char *from, int to_base, const char *to, unsigned flags) {
+    char source[PATH_MAX], target[PATH_MAX];
+    int state = before_renaming(from_base, from, to_base, to, flags, source, target);
+    if (state < 0) return -1;
+    if (state == DONE) return finish(state, NEXT(renameat)(from_base, from, to_base, to));
+    int moving, exchanged = -1, code = before_moving_directory(from_base, from, source, &moving);
+    if (!code && flags & RENAME_EXCHANGE) {
+        code = before_moving_directory(to_base, to, target, &exchanged);
+    }
+    if (!code) {
+        code = flags ? NEXT(renameat2)(from_base, from, to_base, to, flags)
+                     : NEXT(renameat)(from_base, from, to_base, to);
+    }
+    after_moving_directory(moving, source, !code);
+    after_moving_directory(exchanged, target, !code);
+    return code;
+}
+
 STAND_IN(int, renameat2, int from_base, const char *from, int to_base, const char *to,
          unsigned flags) {
-    int state = before_renaming(from_base, from, to_base, to, flags);
-    if (state < 0) return -1;
-    return finish(state, NEXT(renameat2)(from_base, from, to_base, to, state == DONE ? 0 : flags));
+    return rename_at(from_base, from, to_base, to, flags);
 }
 
 STAND_IN(int, renameat, int from_base, const char *from, int to_base, const char *to) {
-    int state = before_renaming(from_base, from, to_base, to, 0);
-    return state < 0 ? -1 : finish(state, NEXT(renameat)(from_base, from, to_base, to));
+    return rename_at(from_base, from, to_base, to, 0);
 }
 
 STAND_IN(int, rename, const char *from, const char *to) {
@@ -117,4 +118,24 @@ STAND_IN(int, linkat, int from_base, const char *from, int to_base, const char *
 
 STAND_IN(int, link, const char *from, const char *to) {
     return our_linkat(AT_FDCWD, from, AT_FDCWD, to, 0);
+}
+
+/* A change of the snapshot would be lost with it. */
+__attribute__((noinline)) static int change_mode(int file, mode_t mode) {
+    char path[PATH_MAX];
+    return snapshot_of(file, path) ? chmod(path, mode) : NEXT(fchmod)(file, mode);
+}
+
+__attribute__((noinline)) static int change_owner(int file, uid_t user, gid_t group) {
+    char path[PATH_MAX];
+    return snapshot_of(file, path) ? chown(path, user, group) : NEXT(fchown)(file, user, group);
+}
+
+STAND_IN(int, fchmod, int file, mode_t mode) {
+    return may_be_snapshot(file) ? change_mode(file, mode) : NEXT(fchmod)(file, mode);
+}
+
+STAND_IN(int, fchown, int file, uid_t user, gid_t group) {
+    return may_be_snapshot(file) ? change_owner(file, user, group)
+                                 : NEXT(fchown)(file, user, group);
 }

@@ -2,7 +2,8 @@
  *
  * A stand-in for dlopen would not do: the loader searches by the caller's path, and a library that
  * was loaded with RTLD_DEEPBIND calls past all stand-ins. PHP loads its modules so, and its zip
- * module would archive placeholders. So the calls of such a library are bound anew here.
+ * module would archive placeholders. So the calls of such a library are bound anew here, and those
+ * of Quorate's own library to the functions of descriptors.c.
  */
 #include "preload.h"
 #include <dlfcn.h>
@@ -60,9 +61,9 @@ static void overwrite(const Object *object, void **slot, void *function) {
 
 /* It spares most calls of dlsym. A module's SQLite stays its own. */
 static int may_have_stand_in(const char *name) {
-    static const char *const parts[] = {"open",   "read",     "write",  "creat", "close",
-                                        "stat",   "truncate", "fcntl",  "lock",  "link",
-                                        "rename", "remove",   "syscall"};
+    static const char *const parts[] = {"open",   "read",     "write",   "creat",  "close",
+                                        "stat",   "truncate", "fcntl",   "lock",   "link",
+                                        "rename", "remove",   "syscall", "fchmod", "fchown"};
     if (strnlen(name, 16) == 16 || !strncmp(name, "pthread", 7) || !strncmp(name, "sqlite3", 7))
         return 0;
     for (size_t at = 0; at < sizeof parts / sizeof *parts; at++) {
@@ -82,15 +83,19 @@ static void *address_of(const Object *object, uintptr_t value) {
 /* `table` is DT_JMPREL for calls, which may not be bound yet, or DT_RELA for other uses. */
 static void rebind_table(const Object *object, const Dynamic values, int table, size_t bytes) {
     const Object ours = object_at(rebind_table);
+    const char *library = setting("LIBRARY");
+    int is_quorates = library && !strcmp(object->path, library);
     const ElfW(Sym) *symbols = address_of(object, values[DT_SYMTAB]);
     const char *names = address_of(object, values[DT_STRTAB]);
     const ElfW(Rela) *first = address_of(object, values[table]);
     for (const ElfW(Rela) *it = first; it < first + bytes / sizeof *it; it++) {
         const ElfW(Sym) *symbol = &symbols[ELF64_R_SYM(it->r_info)];
         const char *name = names + symbol->st_name;
-        if (symbol == symbols || symbol->st_shndx != SHN_UNDEF || !may_have_stand_in(name))
-            continue;
+        if (symbol == symbols || symbol->st_shndx != SHN_UNDEF) continue;
         void **slot = (void **)(object->base + it->r_offset);
+        void *checked = is_quorates && *slot ? checked_function(name) : NULL;
+        if (checked) overwrite(object, slot, checked);
+        if (checked || !may_have_stand_in(name)) continue;
         void *stand_in = has(&ours, *slot) ? NULL : dlsym(RTLD_DEFAULT, name);
         if (!has(&ours, stand_in)) continue;
         int is_unbound = table == DT_JMPREL && has(object, *slot);

@@ -1,14 +1,19 @@
 /* The library that `quorate sqlite run` preloads into a program and its children.
  *
- *   start.c    the command's settings, and the C library's own functions
- *   objects.c  learns of each library that is loaded, and binds it to the stand-ins
- *   sqlite.c   gives each shared SQLite the VFS
- *   ask.c      asks the companion about a database
- *   files.c    recognises placeholders and snapshots
- *   sizes.c    stat
- *   reading.c  open, which gives a snapshot, and refuses to overwrite
- *   locking.c  refuses the lock of a SQLite without the VFS
- *   moving.c   delete, rename and link
+ *   start.c        the command's settings, and the C library's own functions
+ *   objects.c      learns of each library that is loaded, and binds it to the stand-ins
+ *   sqlite.c       gives each shared SQLite the VFS
+ *   loading.c      keeps a fork out of the loader's work
+ *   descriptors.c  keeps Quorate's library off the program's descriptors
+ *   ask.c          asks the companion about a database
+ *   files.c        recognises placeholders and snapshots
+ *   sizes.c        stat
+ *   reading.c      open, which gives a snapshot, and refuses to overwrite
+ *   locking.c      locks, and refuses that of a SQLite without the VFS
+ *   closing.c      close
+ *   moving.c       delete, rename, link, and a change of mode or owner
+ *   directories.c  the rename of a directory
+ *   uploads.c      notes the SQLite files that are written as ordinary files
  *
  * Programs call the file functions in signal handlers and after a fork. So those take no lock,
  * start no thread and allocate nothing, and the companion does their work on a database.
@@ -50,7 +55,7 @@
 #define NEXT_FUNCTIONS(F)                                                                          \
     F(openat) F(fopen) F(freopen) F(fclose) F(close) F(read) F(pread) F(write) F(fstat) F(fstatat) \
     F(statx) F(truncate) F(ftruncate) F(fcntl) F(flock) F(lockf) F(unlinkat) F(remove) F(renameat) \
-    F(renameat2) F(linkat)
+    F(renameat2) F(linkat) F(fchmod) F(fchown)
 /* clang-format on */
 #define NUMBER(name) NEXT_##name,
 enum { NEXT_FUNCTIONS(NUMBER) NEXT_COUNT };
@@ -94,6 +99,23 @@ void meet_new_sqlite(Object object);
  */
 int is_ours(const void *caller);
 
+/* loading.c */
+
+/* Between these, a fork of another thread waits. They may be nested. */
+void begin_loading(void);
+void end_loading(void);
+
+/* descriptors.c */
+
+/* What Quorate's library is to call in place of the C library's function, or null. */
+void *checked_function(const char *name);
+
+/* Moves a new descriptor away from the numbers that the program gets. Returns it, or -1. */
+int move_aside(int file);
+
+/* An atomic maximum. */
+void raise_to(int *maximum, int number);
+
 /* ask.c */
 
 /* As `Answer` in service.rs. */
@@ -115,7 +137,16 @@ struct answer ask(const char *verb, const char *path, const char *other, int int
 
 /* files.c */
 
-#define PLACEHOLDER "Quorate replicates this SQLite database.\n"
+/* As in folder.rs. */
+#define PLACEHOLDER                                                                                \
+    "Quorate replicates this SQLite database.\n"                                                   \
+    "This file only marks its path, and a copy of it is no backup.\n"                              \
+    "Open it under `quorate sqlite run`, or copy it with `quorate sqlite export`.\n"
+#define PLACEHOLDER_BYTES ((ssize_t)sizeof PLACEHOLDER - 1)
+
+/* Linux's access mode for neither reading nor writing. A snapshot without the data has it. */
+#define UNREADABLE O_ACCMODE
+
 #define LINK_BYTES 32
 
 long raw_call(long number, long a, long b, long c, long d, long e, long f);
@@ -129,10 +160,17 @@ const char *link_of(int file, char link[LINK_BYTES]);
 int path_of(int file, char path[PATH_MAX]);
 
 int may_be_placeholder(const struct stat *found);
+
+/* True for a placeholder that Quorate made, unlike its copies. */
+int is_signed(const struct stat *found);
+
 int is_open_placeholder(int file, char path[PATH_MAX]);
 
 /* Also gives the file's full path. `flags` is 0 or AT_SYMLINK_NOFOLLOW. */
 int is_placeholder(int base, const char *name, int flags, char path[PATH_MAX]);
+
+/* False for most other files, without a look at a path. */
+int may_be_snapshot(int file);
 
 /* For a file that stands for a database: its placeholder's path, and the process that opened it. */
 pid_t snapshot_of(int file, char path[PATH_MAX]);
@@ -142,7 +180,7 @@ int new_snapshot(const char *path);
 
 /* reading.c */
 
-int swap_late(int file);
+int swap_late(int file, ssize_t bytes_read);
 
 /* True once, if this thread's last use of a placeholder was a failed attempt to overwrite this. */
 int was_spared(const char *path);
@@ -151,3 +189,20 @@ int was_spared(const char *path);
 
 /* Keeps a placeholder open, and with it its locks, until `file` is closed. Returns it, or -1. */
 int keep_beside(int file, int placeholder);
+
+/* Closes the placeholder that is kept for `file`, if there is one. */
+void release_placeholder(int file);
+
+/* directories.c */
+
+/* Returns -1 for a refusal. It fills `path` and `moving` for the next function. */
+int before_moving_directory(int base, const char *name, char path[PATH_MAX], int *moving);
+void after_moving_directory(int moving, const char *path, int has_moved);
+
+/* uploads.c */
+
+/* After a `write`. */
+void note_written_bytes(int file, const void *bytes, ssize_t length);
+
+/* Before a file that is open only for writing is closed. */
+void note_written_file(int file);

@@ -25,13 +25,26 @@ __attribute__((noinline)) static int check_truncation(int base, const char *name
     return refuse_overwriting(path);
 }
 
-/* Returns an errno. A program that only writes, or touches the file, needs none of its bytes. */
-static int fill(int snapshot, const char *path, int flags) {
-    int reads = (flags & O_ACCMODE) != O_WRONLY;
+/* Returns an errno. A program that only writes, or touches the file, needs none of its bytes. If
+ * they cannot be had but the open is to succeed, `access` becomes UNREADABLE. */
+static int fill(int snapshot, const char *path, const struct stat *placeholder, int *access) {
+    int reads = *access != O_WRONLY;
     struct answer answer = ask(reads ? "read" : "look", path, "", reads ? snapshot : -1);
-    if (answer.code == ENOENT) return ENOENT;
-    if (reads && answer.code == NO_COMPANION) say(path, "was not read: " COMPANION_GONE);
-    if (reads && answer.code) return answer.code == NO_COMPANION ? EIO : answer.code;
+    int is_gone = answer.code == NO_COMPANION;
+    int is_left_over = answer.code == ENOENT && is_signed(placeholder);
+    if (reads && is_gone && setting("STRICT")) {
+        say(path, "was not read: " COMPANION_GONE);
+        return EIO;
+    } else if (reads && (is_gone || is_left_over)) {
+        say(path, is_gone ? "was opened, but cannot be read: " COMPANION_GONE
+                          : "was opened, but cannot be read: it is a placeholder, and no "
+                            "replicated database has that name");
+        *access = UNREADABLE;
+        /* A program would not even try to read an empty file. */
+        answer = (struct answer){.bytes = placeholder->st_size, .time = placeholder->st_mtim};
+    } else if (answer.code == ENOENT || (reads && answer.code)) {
+        return answer.code;
+    }
     struct timespec times[] = {answer.time, answer.time};
     int seals = F_SEAL_WRITE | F_SEAL_GROW | F_SEAL_SHRINK | F_SEAL_SEAL;
     int has_failed = NEXT(ftruncate)(snapshot, answer.bytes) || lseek(snapshot, 0, SEEK_SET) ||
@@ -42,13 +55,15 @@ static int fill(int snapshot, const char *path, int flags) {
 /* Puts a snapshot in the place of an open placeholder. Returns an errno. */
 __attribute__((noinline)) static int swap_in_snapshot(int file, int flags) {
     char path[PATH_MAX], link[LINK_BYTES];
-    if (!is_open_placeholder(file, path)) return 0;
+    struct stat placeholder;
+    if (!is_open_placeholder(file, path) || real_fstat(file, &placeholder)) return 0;
     spared = 0;
     int snapshot = new_snapshot(path);
     if (snapshot < 0) return errno;
-    int code = fill(snapshot, path, flags);
+    int access = flags & O_ACCMODE;
+    int code = fill(snapshot, path, &placeholder, &access);
     /* Opened anew, since a reader gets no shared mapping of a sealed file that it could write. */
-    int mode = (flags & (O_ACCMODE | O_APPEND)) | O_CLOEXEC;
+    int mode = access | (flags & O_APPEND) | O_CLOEXEC;
     int fitting = code ? -1 : NEXT(openat)(AT_FDCWD, link_of(snapshot, link), mode);
     if (!code && (fitting < 0 || dup3(fitting, file, flags & O_CLOEXEC) < 0)) code = errno;
     if (fitting >= 0) NEXT(close)(fitting);
@@ -136,36 +151,70 @@ STAND_IN(FILE *, freopen, const char *name, const char *mode, FILE *stream) {
 ALSO(fopen64, fopen);
 ALSO(freopen64, freopen);
 
-/* For a file that was opened before it became a placeholder, or outside of the command. Returns 1
- * if it has a snapshot now, 0 if it is an ordinary file, or -1 with errno. */
-__attribute__((noinline)) int swap_late(int file) {
-    char path[PATH_MAX];
-    struct stat found;
-    int before = errno, flags = flags_of(file);
-    int is_one = !real_fstat(file, &found) && may_be_placeholder(&found) && !(flags & O_PATH) &&
-                 is_open_placeholder(file, path);
-    if (!is_one) return errno = before, 0;
-    int original = NEXT(fcntl)(file, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
-    int code = swap_in_snapshot(file, flags), is_swapped = snapshot_of(file, path) != 0;
-    if (is_swapped) keep_beside(file, original);
-    if (!is_swapped && original >= 0) NEXT(close)(original);
-    errno = code ? code : before;
-    return code ? -1 : is_swapped;
+/* True if the open file has a lock. */
+static int is_locked(int file) {
+    char link[LINK_BYTES], name[2 * LINK_BYTES], text[256];
+    strcpy(stpcpy(name, "/proc/self/fdinfo"), strrchr(link_of(file, link), '/'));
+    int info = NEXT(openat)(AT_FDCWD, name, O_RDONLY | O_CLOEXEC);
+    if (info < 0) return 0;
+    ssize_t length = NEXT(read)(info, text, sizeof text);
+    NEXT(close)(info);
+    return length > 0 && memmem(text, length, "\nlock:", strlen("\nlock:"));
 }
 
-static int is_placeholders_start(const void *bytes, ssize_t length) {
-    return length >= 8 && !memcmp(bytes, PLACEHOLDER, 8);
+__attribute__((noinline)) static int swap_placeholder(int file, ssize_t bytes_read) {
+    char path[PATH_MAX];
+    int flags = flags_of(file);
+    if (flags & O_PATH || !is_open_placeholder(file, path)) return 0;
+    ask("hooked", path, "", -1); /* or the companion would warn of the read */
+    off_t offset = lseek(file, -bytes_read, SEEK_CUR);
+    int original = is_locked(file) ? NEXT(fcntl)(file, F_DUPFD_CLOEXEC, STDERR_FILENO + 1) : -1;
+    int code = swap_in_snapshot(file, flags), is_swapped = snapshot_of(file, path) != 0;
+    if (!code) lseek(file, is_swapped ? offset : offset + bytes_read, SEEK_SET);
+    if (is_swapped) keep_beside(file, original);
+    if (!is_swapped && original >= 0) NEXT(close)(original);
+    return code ? (errno = code, -1) : is_swapped;
+}
+
+/* For a file that was opened before it became a placeholder, or outside of the command. Returns 1
+ * if it has a snapshot now, 0 if it is an ordinary file, or -1 with errno. */
+int swap_late(int file, ssize_t bytes_read) {
+    struct stat found;
+    int before = errno;
+    int is_likely = !real_fstat(file, &found) && may_be_placeholder(&found);
+    int swapped = is_likely ? swap_placeholder(file, bytes_read) : 0;
+    if (swapped >= 0) errno = before;
+    return swapped;
+}
+
+/* The system has refused to read a file that is not open for reading. This adds the reason. */
+__attribute__((noinline)) static int explain_unreadable(int file) {
+    char path[PATH_MAX];
+    int is_snapshot = (flags_of(file) & O_ACCMODE) == UNREADABLE && snapshot_of(file, path);
+    if (!is_snapshot) return errno = EBADF, -1;
+    return refuse(EIO, path, "was not read: it was opened without its data");
+}
+
+/* Returns as swap_late. Most reads are cleared by their bytes, without a system call. */
+static int check_read(int file, const void *bytes, ssize_t length, int has_advanced) {
+    if (length < 0) return errno == EBADF ? explain_unreadable(file) : 0;
+    if (!memmem(PLACEHOLDER, PLACEHOLDER_BYTES, bytes, length)) return 0;
+    return swap_late(file, has_advanced ? length : 0);
 }
 
 STAND_IN(ssize_t, read, int file, void *into, size_t room) {
     ssize_t length = NEXT(read)(file, into, room);
-    int swapped = is_placeholders_start(into, length) && !is_ours(CALLER) ? swap_late(file) : 0;
-    return swapped > 0 ? NEXT(read)(file, into, room) : swapped ? -1 : length;
+    int swapped = is_ours(CALLER) ? 0 : check_read(file, into, length, 1);
+    if (!swapped) return length;
+    length = swapped < 0 ? -1 : NEXT(read)(file, into, room);
+    return swapped > 0 && length < 0 && errno == EBADF ? explain_unreadable(file) : length;
 }
 STAND_IN(ssize_t, pread, int file, void *into, size_t room, off_t offset) {
     ssize_t length = NEXT(pread)(file, into, room, offset);
-    int swapped = is_placeholders_start(into, length) && !is_ours(CALLER) ? swap_late(file) : 0;
-    return swapped > 0 ? NEXT(pread)(file, into, room, offset) : swapped ? -1 : length;
+    int swapped = is_ours(CALLER) ? 0 : check_read(file, into, length, 0);
+    if (!swapped) return length;
+    length = swapped < 0 ? -1 : NEXT(pread)(file, into, room, offset);
+    return swapped > 0 && length < 0 && errno == EBADF ? explain_unreadable(file) : length;
 }
 ALSO(pread64, pread);
 
@@ -177,6 +226,7 @@ __attribute__((noinline)) static int explain_refusal(int file) {
 
 STAND_IN(ssize_t, write, int file, const void *from, size_t bytes) {
     ssize_t length = NEXT(write)(file, from, bytes);
+    note_written_bytes(file, from, length);
     return length < 0 && errno == EPERM ? explain_refusal(file) : length;
 }
 

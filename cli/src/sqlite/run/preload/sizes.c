@@ -42,7 +42,7 @@ static int stat_at(int base, const char *name, struct stat *found, int flags, co
 static int stat_open(int file, struct stat *found, const void *caller) {
     int code = real_fstat(file, found);
     if (!code && may_be_placeholder(found) && !is_ours(caller)) {
-        code = swap_late(file) < 0 ? -1 : real_fstat(file, found);
+        code = swap_late(file, 0) < 0 ? -1 : real_fstat(file, found);
     }
     if (!code && needs_correction(NULL, found, caller)) correct(file, NULL, found);
     return code;

@@ -16,6 +16,9 @@
 #define SQLITE_CANTOPEN 14
 #define SQLITE_ACCESS_EXISTS 0
 
+/* As in library.rs. */
+#define OLDEST 3026000
+
 /* The first version that resolves the symbolic links among a path's directories. */
 #define RESOLVES_LINKS 3039000
 
@@ -72,10 +75,8 @@ static void *handle_at(const void *address) {
 
 /* Loading Quorate's library */
 
-static Vfs *load_vfs(const Routines *routines) {
-    Vfs *vfs = routines->find(FOLDER_VFS);
+static Vfs *load_library(const Routines *routines) {
     const char *path = setting("LIBRARY");
-    if (vfs) return vfs;
     void *loaded = path ? dlopen(path, RTLD_NOW | RTLD_NODELETE) : NULL;
     if (!loaded) {
         say("cannot load libquorate:", path ? dlerror() : "QUORATE_SQLITE_LIBRARY is unset");
@@ -88,8 +89,17 @@ static Vfs *load_vfs(const Routines *routines) {
         /* SQLite always gives room for a message, so the lack of it asks for the folder's VFS. */
         entry(NULL, NULL, routines);
     }
-    vfs = routines->find(FOLDER_VFS);
+    Vfs *vfs = routines->find(FOLDER_VFS);
     if (!vfs) say(path, "was not loaded into SQLite. Check that it is from this Quorate release");
+    return vfs;
+}
+
+static Vfs *load_vfs(const Routines *routines) {
+    Vfs *vfs = routines->find(FOLDER_VFS);
+    if (vfs || routines->version() < OLDEST) return vfs;
+    begin_loading();
+    vfs = load_library(routines);
+    end_loading();
     return vfs;
 }
 
@@ -106,6 +116,9 @@ static Vfs *folder_vfs(Copy *copy) {
 static int open_file(Copy *copy, Vfs *vfs, const char *path, void *file, int flags, int *out) {
     if (!path || !within_folder(path)) return copy->own.open(vfs, path, file, flags, out);
     *(void **)file = NULL; /* it has no methods yet */
+    if (copy->routines->version() < OLDEST) {
+        say(path, "was not opened: a replicated database needs SQLite 3.26 or newer");
+    }
     vfs = folder_vfs(copy);
     return vfs ? vfs->open(vfs, path, file, flags, out) : SQLITE_CANTOPEN;
 }
@@ -232,18 +245,47 @@ void meet_new_sqlite(Object object) {
 }
 
 /* The function that the caller would have got, of a SQLite that has the VFS if that is possible. */
-static void *reach(const char *name, const void *caller) {
+static void *resolve(const char *name, const void *caller) {
     void *function = dlsym(RTLD_NEXT, name);
     /* An interpreter's module has its SQLite to itself. A tail call hides that module. */
     void *scopes[] = {handle_at(caller), dlopen("libsqlite3.so.0", RTLD_LAZY | RTLD_NOLOAD)};
     for (size_t at = 0; at < 2 && !function; at++) {
         function = scopes[at] ? dlsym(scopes[at], name) : NULL;
-        if (function && object_at(function).start == object_at(reach).start) function = NULL;
+        if (function && object_at(function).start == object_at(resolve).start) function = NULL;
     }
     if (!function) say(name, "was called, but no SQLite with that function was found");
     void *sqlite = function && setting("FOLDER") ? handle_at(function) : NULL;
     Vfs *(*find)(const char *) = sqlite ? dlsym(sqlite, "sqlite3_vfs_find") : NULL;
     if (find && !find(FOLDER_VFS)) sqlite3_quoraterun_init(NULL, NULL, routines_of(sqlite));
+    return function;
+}
+
+/* What each call in the program's code has led to. Both objects stay loaded, so that never changes.
+ * An entry counts once it has its caller. */
+#define CALLS_MAX 256
+static struct {
+    const void *caller;
+    const char *name;
+    void *function;
+} calls[CALLS_MAX];
+static int call_count;
+
+/* Only a first call takes the loader's locks, which would hold up the program's forks. */
+static void *reach(const char *name, const void *caller) {
+    int count = __atomic_load_n(&call_count, __ATOMIC_RELAXED);
+    for (int at = 0; at < count && at < CALLS_MAX; at++) {
+        int is_same = __atomic_load_n(&calls[at].caller, __ATOMIC_ACQUIRE) == caller;
+        if (is_same && calls[at].name == name) return calls[at].function;
+    }
+    begin_loading();
+    void *function = resolve(name, caller);
+    end_loading();
+    if (!function || count >= CALLS_MAX) return function;
+    int at = __atomic_fetch_add(&call_count, 1, __ATOMIC_RELAXED);
+    if (at >= CALLS_MAX) return function;
+    calls[at].name = name;
+    calls[at].function = function;
+    __atomic_store_n(&calls[at].caller, caller, __ATOMIC_RELEASE);
     return function;
 }
 
