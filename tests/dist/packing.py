@@ -31,6 +31,7 @@ from tools import (
 
 PROCESSORS = ["x86_64", "aarch64"]
 MANYLINUX = "manylinux_" + OLDEST_GLIBC.replace(".", "_")
+SHARED_LIBRARY = "lib/libquorate.so.1"
 
 # Each shell finds its file here, below a prefix such as /usr/local.
 COMPLETIONS = {
@@ -107,7 +108,8 @@ def crates(out: Path) -> list[Path]:
 
 
 def command(out: Path, processor: str) -> Path:
-    """The static program with its completions and licences, laid out as /usr/local is."""
+    """The static program with its completions and licences, laid out as /usr/local is. For x86-64
+    it has the extension for SQLite too."""
     program = static_program(processor)
     emulator = ["qemu-aarch64"] if processor == "aarch64" else []
     texts = {
@@ -124,6 +126,11 @@ def command(out: Path, processor: str) -> Path:
             (folder / path).write_text(text, "utf-8")
         (folder / "bin").mkdir()
         shutil.copy(program, folder / "bin")
+        if processor == "x86_64":
+            (folder / "lib").mkdir()
+            shutil.copy(extension(out), folder / SHARED_LIBRARY)
+            licences = folder / f"share/doc/quorate/{notices.FILE}-LIBRARY"
+            licences.write_text(notices.of("quorate-c", processor), "utf-8")
         # Only the files that git knows: a try in the checkout may have left keys there.
         deploy = call("git", "ls-files", "deploy").split()
         call("cp", "--parents", *deploy, folder / "share/doc/quorate")
@@ -134,15 +141,29 @@ def library(out: Path) -> Path:
     """The C library, with all that the package of the static command has."""
     with tempfile.TemporaryDirectory() as temporary:
         prefix = unpack(command(Path(temporary), "x86_64"), Path(temporary))
-        variables = toolchain("x86_64")
-        # The command is named for its features, with which the shared crates were compiled.
-        build = "cargo build --locked --profile=shipped --lib -pquorate-c -pquorate-cli".split()
-        call(*build, **variables)
-        install_library(prefix, QUORATE_PROGRAMS_ARE_BUILT=1, **variables)
-        call("strip", prefix / "lib/libquorate.so.1")
-        licences = prefix / f"share/doc/quorate/{notices.FILE}-LIBRARY"
-        licences.write_text(notices.of("quorate-c", "x86_64"), "utf-8")
+        install_shipped_library(prefix)
         return archive(prefix, out / f"libquorate-{VERSION}-x86_64-linux")
+
+
+def extension(out: Path) -> Path:
+    """The shared C library under a name from which SQLite derives its entry point."""
+    file = out / f"quorate-{VERSION}-x86_64-linux.so"
+    with tempfile.TemporaryDirectory() as temporary:
+        install_shipped_library(Path(temporary))
+        shutil.copy(Path(temporary, SHARED_LIBRARY), file)
+    licences = [path.read_text("utf-8") for path in sorted(ROOT.glob("LICENSE-*"))]
+    texts = [*licences, notices.of("quorate-c", "x86_64")]
+    Path(f"{file}.LICENSE").write_text("\n".join(texts), "utf-8")
+    return file
+
+
+def install_shipped_library(prefix: Path) -> None:
+    variables = toolchain("x86_64")
+    # The command is named for its features, with which the shared crates were compiled.
+    build = "cargo build --locked --profile=shipped --lib -pquorate-c -pquorate-cli".split()
+    call(*build, **variables)
+    install_library(prefix, QUORATE_PROGRAMS_ARE_BUILT=1, **variables)
+    call("strip", prefix / SHARED_LIBRARY)
 
 
 def install_library(prefix: Path, *options: str, **variables: Any) -> None:

@@ -220,6 +220,18 @@ def test_static_command_runs_the_demo_and_completes(out, tmp_path):
         when(lambda: run(*query), lambda ended: "42" in ended.stdout)
 
 
+def test_static_command_has_the_extension_which_is_a_file_too(out, tmp_path):
+    command, node = unpacked_command(out, "x86_64", tmp_path) / "bin/quorate", free_port()
+    [file] = out.glob("*.so")
+    check_needs_no_newer_glibc(file)
+    with Child(command, "serve", "--listen", f"127.0.0.1:{node}"):
+        uri = f"file:app?vfs=quorate&node=127.0.0.1:{node}"
+        sql = "CREATE TABLE IF NOT EXISTS t AS SELECT 7 AS n; SELECT n FROM t"
+        for path in file, call(command, "sqlite", "extension").strip():
+            shell = ["sqlite3", "-bail", ":memory:", f".load {path}", f".open {uri}", sql]
+            when(lambda shell=shell: run(*shell), lambda it: (it.stdout, it.stderr) == ("7\n", ""))
+
+
 def test_command_for_aarch64_runs_the_demo_under_qemu(out, tmp_path):
     prefix = unpacked_command(out, "aarch64", tmp_path)
     check_page_alignment(prefix / "bin/quorate")
