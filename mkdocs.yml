@@ -89,6 +89,7 @@ nav:
       - SQL in Python: guides/python-sql.md
       - SQLite files: guides/sqlite.md
       - Unchanged SQLite programs: guides/sqlite-run.md
+      - Java, Node.js, Go and Ruby: guides/sqlite-drivers.md
       - Current reads: guides/current-reads.md
       - Indexes: guides/indexes.md
       - Expiry: guides/expiry.md

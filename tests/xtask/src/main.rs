@@ -10,6 +10,7 @@ mod bench;
 mod c;
 mod crates;
 mod dist;
+mod drivers;
 mod engine;
 mod inputs;
 mod macos;
@@ -101,6 +102,8 @@ enum Task {
     Zookeeper(Forwarded),
     /// [pytest's ARGS]: `quorate serve`, its monitoring and the files of deploy/, under tests/serve
     Serve(Forwarded),
+    /// [pytest's ARGS]: the SQLite drivers of Java, Node.js, Go and Ruby, under tests/drivers
+    Drivers(Forwarded),
     /// Real processes under real faults; needs root
     Faults(Forwarded),
     /// Databases on a real disk whose processes are killed and whose power goes. `kills prove`
@@ -171,6 +174,7 @@ fn main() -> ExitCode {
         Task::C(task) => c::run(&task),
         Task::Zookeeper(_) => zookeeper::run(&rest),
         Task::Serve(_) => serve::run(&rest),
+        Task::Drivers(_) => drivers::run(&rest),
         Task::Bench(_) => bench::run(&rest),
         Task::Site => site::run(),
         Task::Dist(_) => dist::run(&rest),

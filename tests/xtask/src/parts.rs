@@ -249,6 +249,27 @@ pub(crate) const LONG: &[Part] = &[
         ..USUAL
     },
     Part {
+        name: "drivers",
+        what: "the SQLite extension in Java, Node.js, Go and Ruby, with the manual's programs",
+        inputs: Inputs {
+            built: &["quorate-python"],
+            files: &[
+                "tests/drivers",
+                "bindings/python/python",
+                "bindings/python/tests/served_cluster.py",
+                ZOOKEEPER_SUITE,
+                PYTHON_KIT,
+            ],
+            pages: &["docs/guides/sqlite-drivers.md"],
+            ..Inputs::NONE
+        },
+        needs_programs: true,
+        system: &[tools::PYTHON_VENV, tools::DRIVER_BUILDS],
+        versions: &["node --version"],
+        jobs: &[Job(Waits, "xtask drivers")],
+        ..USUAL
+    },
+    Part {
         name: "examples",
         what: "the programs in Python of the README, the tutorial and the manual",
         inputs: Inputs { pages: &["README.md", "docs"], ..PYTHON },

@@ -109,6 +109,12 @@ pub(crate) const SQLITE_HOSTS: Tool = Tool {
     probe: "sqlite3 --version && perl -MDBD::SQLite -e 1",
 };
 
+/// With these the SQLite drivers of Go, Ruby and Node.js are compiled.
+pub(crate) const DRIVER_BUILDS: Tool = Tool {
+    packages: &["g++", "make", "pkg-config", "libsqlite3-dev"],
+    probe: "g++ --version && make --version && pkg-config sqlite3",
+};
+
 /// PHP-FPM with SQLite, and a client for it.
 pub(crate) const PHP: Tool = Tool {
     packages: &["php-fpm", "php-sqlite3", "libfcgi-bin"],
@@ -209,7 +215,11 @@ pub(crate) fn cbindgen() -> Result<Command, String> {
 /// Gets etcd if possible, and returns a `PATH` that includes it. That of a stable Debian is years
 /// old, and conda-forge's may be older still.
 pub(crate) fn etcd() -> Result<OsString, String> {
-    unpacked("etcd", &["etcd-server"], FROM_UNSTABLE)
+    unpacked(
+        "etcd",
+        &["etcd-server"],
+        &format!("{UNSTABLE_SOURCES}\n$apt update && $apt download $1"),
+    )
 }
 
 /// As [`etcd`]. Newer releases of Debian have `promtool` in a package of its own.
@@ -219,15 +229,14 @@ pub(crate) fn prometheus() -> Result<OsString, String> {
     unpacked("promtool", &["prometheus", "promtool"], &download)
 }
 
-/// Downloads the package `$1` of Debian unstable from the system's mirror. The lists of packages
-/// are kept in the current folder, so the system's stay as they are.
-const FROM_UNSTABLE: &str = r#"
+/// Starts a script in which `$apt` is an apt-get for Debian unstable on the system's `$mirror`. The
+/// lists of packages are kept in the current folder, so the system's stay as they are.
+pub(crate) const UNSTABLE_SOURCES: &str = r#"
 mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | head -n 1)
 echo "deb $mirror unstable main" >sources.list
 mkdir -p lists/partial
 apt="apt-get -o Dir::Etc::SourceList=$PWD/sources.list -o Dir::Etc::SourceParts=-
-    -o Dir::State::Lists=$PWD/lists -o Dir::Cache=$PWD"
-$apt update && $apt download $1"#;
+    -o Dir::State::Lists=$PWD/lists -o Dir::Cache=$PWD""#;
 
 /// These packages would start a server when they are installed, so they are only unpacked, one
 /// after the other until the program is there. `download` is a script that gets the package `$1`.
