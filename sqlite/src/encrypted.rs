@@ -1,4 +1,4 @@
-//! Restores a file that an extension such as SQLCipher has encrypted, and that no SQLite here reads.
+//! Restores a file that an extension such as SQLCipher has encrypted. Our SQLite cannot read it.
 
 use std::io::Read;
 use std::time::Duration;

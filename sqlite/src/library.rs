@@ -179,7 +179,7 @@ impl Library {
     ) -> Option<c_int> {
         let folder = message.is_null().then(Folder::adopt)??;
         quorate::forks::quiet_threads(|_| {});
-        // The first one asks the loader for a size, and the program's forks wait only until we return.
+        // The first thread takes the loader's lock. The program's forks wait only during this call.
         drop(quorate::forks::Thread::named(""));
         extension::keep_loaded(routines);
         // SAFETY: the preloaded library gives its functions these types.

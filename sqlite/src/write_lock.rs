@@ -115,6 +115,14 @@ impl State {
         self.is_yielding = false;
     }
 
+    /// True if the first waiter can take the write lock.
+    fn is_free(&self, needs_ticket: bool) -> bool {
+        // Without room for a ticket, rows and files must still be deletable.
+        let is_full = matches!(self.trouble, Some(Error::Full(_))) && !self.has_rivals;
+        let may_write = || (self.granted.is_some() || is_full) && !self.is_spent(Instant::now());
+        !self.is_in_use && (!needs_ticket || may_write())
+    }
+
     fn wake_keepalive(&self) {
         self.keepalive.iter().for_each(Thread::unpark);
     }
@@ -238,11 +246,7 @@ pub(crate) struct Waiter {
 
 impl Waiter {
     fn is_due(&self, state: &State) -> bool {
-        let is_next = !state.is_in_use && state.waiters.front() == Some(&self.number);
-        // Without room for a ticket, rows and files must still be deletable.
-        let is_full = matches!(state.trouble, Some(Error::Full(_))) && !state.has_rivals;
-        let may_write = || (state.granted.is_some() || is_full) && !state.is_spent(Instant::now());
-        is_next && (!self.write_lock.needs_ticket || may_write())
+        state.waiters.front() == Some(&self.number) && state.is_free(self.write_lock.needs_ticket)
     }
 
     /// Takes the write lock, or says why not. It blocks until that is known: a process that has the
@@ -269,6 +273,10 @@ impl Waiter {
                 return Err(Error::Busy);
             } else if state.holder.is_some() {
                 state.refused_by = state.holder.clone();
+                return Err(Error::Busy);
+            } else if state.is_free(self.write_lock.needs_ticket) {
+                // The first waiter may be in a busy handler that needs a lock of ours, as in Ruby.
+                state.refused_by = Some(Holder::of_this_process(Duration::ZERO));
                 return Err(Error::Busy);
             }
             state.wake_keepalive();
