@@ -21,7 +21,7 @@ const OUTPUT_FOLDERS: &[&str] = &["target", ".git"];
 const ENDINGS: &[&str] = &[
     ".rs", ".toml", ".lock", ".md", ".csv", ".ddl", ".txt", ".stderr", ".json", ".sh", ".yml",
     ".py", ".pyi", ".typed", ".LICENSE", ".svg", ".slt", ".css", ".html", ".js", ".service", ".c",
-    ".h", ".cpp", ".hpp", ".mco", ".cmake", ".pc", ".sql", ".supp",
+    ".h", ".cpp", ".hpp", ".mco", ".cmake", ".pc", ".sql", ".supp", ".java", ".go", ".mjs",
 ];
 
 /// Files that belong here by name.

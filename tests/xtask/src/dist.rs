@@ -14,6 +14,7 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
     }
     tools::AARCH64.require()?;
     tools::COMPILERS.require()?;
+    tools::SQLITE_HOSTS.require()?;
     let mut pytest = suite.tool("pytest", &["--verbose", "--durations=10"]);
     process::run(pytest.args(QUICK).arg("test_packages.py").args(args).envs(process::LEAN_BUILDS))?;
     if args.is_empty() {

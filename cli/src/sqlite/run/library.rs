@@ -3,6 +3,7 @@
 //! The Python package has no `libquorate`, but its module holds the same VFS. So a copy of that
 //! module serves, which `elf` makes loadable without Python.
 
+use std::ffi::OsString;
 use std::fs::{self, DirBuilder};
 use std::io::{self, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, PermissionsExt as _};
@@ -57,7 +58,15 @@ impl Preload {
         Ok(Preload { extension, for_node, library })
     }
 
-    pub(super) fn apply(&self, program: &mut Command) {
+    /// Gives the program its arguments, and makes it load the files.
+    pub(super) fn apply(&self, program: &mut Command, arguments: &[OsString]) {
+        // Without a script, Node's permission model refuses the file that it is told to load.
+        let is_node = Path::new(program.get_program()).ends_with("node");
+        let mut options = arguments.iter().take_while(|it| it.as_encoded_bytes().starts_with(b"-"));
+        if is_node && options.any(|it| it == "--permission") {
+            program.arg(format!("--allow-fs-read={}", self.for_node.display()));
+        }
+        program.args(arguments);
         let extended = |variable: &str, option: &str, path: &Path| {
             let mut value = env::var_os(variable).unwrap_or_default();
             if !value.is_empty() {

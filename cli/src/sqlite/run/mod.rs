@@ -99,7 +99,7 @@ fn prepare(options: &Run, again: &[OsString]) -> Result<Command, Failure> {
     }
     let [inotify, watched] = watch(&folder, &names).map_err(unstarted)?;
     launch::start(&companion, [listener.into(), inotify, watched]).map_err(unstarted)?;
-    preload.apply(program.args(&command[1..]));
+    preload.apply(&mut program, &command[1..]);
     Ok(program)
 }
 

@@ -11,6 +11,7 @@
 #include <dlfcn.h>
 #include <poll.h>
 #include <sys/mman.h>
+#include <sys/resource.h>
 #include <sys/socket.h>
 
 /* The C library keeps this signal for itself, so no program uses it. */
@@ -52,11 +53,19 @@ static int duplicate_from(int file, int start, int command) {
     }
 }
 
+/* A lower limit leaves the library its last quarter. */
+static int first_high(void) {
+    struct rlimit limit;
+    int is_low = !getrlimit(RLIMIT_NOFILE, &limit) && limit.rlim_cur < HIGH / 3 * 4;
+    return is_low ? limit.rlim_cur / 4 * 3 : HIGH;
+}
+
 int move_aside(int file) {
-    if (file < 0 || (file >= HIGH && state_of(file) == FREE)) return file;
+    int high = first_high();
+    if (file < 0 || (file >= high && state_of(file) == FREE)) return file;
     int before = errno;
     int command = NEXT(fcntl)(file, F_GETFD) & FD_CLOEXEC ? F_DUPFD_CLOEXEC : F_DUPFD;
-    int moved = duplicate_from(file, HIGH, command);
+    int moved = duplicate_from(file, high, command);
     if (moved < 0 && file > STDERR_FILENO && state_of(file) == FREE) return errno = before, file;
     if (moved < 0) moved = duplicate_from(file, STDERR_FILENO + 1, command);
     NEXT(close)(file);
