@@ -113,12 +113,12 @@ impl Deleted {
         ))
     }
 
-    fn of(file: &File) -> Deleted {
+    pub(crate) fn of(file: &File) -> Deleted {
         let name = file.write_lock.name.clone();
         Deleted { name, unix_ms: file.database.time_ms(), bytes: file.base.bytes }
     }
 
-    fn stored_name(&self) -> String {
+    pub(crate) fn stored_name(&self) -> String {
         format!("{PREFIX}{self}")
     }
 

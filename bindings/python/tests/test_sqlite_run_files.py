@@ -151,6 +151,8 @@ def test_an_encrypted_database_is_exported_and_restored(db: quorate.Database) ->
     assert "not checked" in command("import --replace older e.db").stderr
     output(command("export --force e.db copy"))
     assert Path("copy").read_bytes() == older
+    output(command("restore e.db --replace")), output(command("export --force e.db copy"))
+    assert Path("copy").read_bytes() == secret
 
 
 def test_a_guest_archives_a_growing_database_at_its_first_try() -> None:

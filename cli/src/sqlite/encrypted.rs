@@ -24,12 +24,16 @@ pub(super) fn import(options: &Import, name: &str) -> Option<Result<(), Failure>
     };
     let (files, timeout) = (Files::of(&opened.database), source.node.timeout());
     let mut copy = File::open(file).ok()?;
-    let bytes = match restore_encrypted(&files, name, &mut copy, timeout, &interrupt::check) {
-        Ok(bytes) => bytes,
+    let restored = restore_encrypted(&files, name, &mut copy, timeout, &interrupt::check);
+    let (bytes, replaced) = match restored {
+        Ok(restored) => restored,
         Err(Error::Invalid(_) | Error::Missing(_)) => return None,
         Err(error) => return Some(Err(error.into())),
     };
     output::note("warning: the file is encrypted, so it was not checked for damage");
+    if let Some(replaced) = replaced {
+        output::note(&format!("the file that it replaced can be restored as {replaced}"));
+    }
     output::line(&format!("imported {} as the SQLite file {name} ({bytes} bytes)", file.display()));
     Some(Ok(()))
 }
