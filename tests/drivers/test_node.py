@@ -2,7 +2,9 @@
 
 import json
 import shutil
+import sqlite3
 import sys
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -60,6 +62,23 @@ def test_better_sqlite3_writes_at_each_node(
         output = output_under_run(cluster, at, tmp_path / str(at), *command)
         assert json.loads(output) == [[{"journal_mode": "wal"}], at + 1]
     assert cluster.rows_of_each_node("SELECT count(*) FROM visit", "visits.db") == [[(3,)]] * 3
+
+
+UPLOADS = """
+const fs = require("node:fs"), data = fs.readFileSync(process.argv[1]);
+fs.copyFileSync(process.argv[1], process.env.FOLDER + "/copied");
+const stream = fs.createWriteStream(process.env.FOLDER + "/streamed");
+stream.write(data.subarray(0, 50)), stream.end(data.subarray(50));
+setTimeout(() => console.log("alive"), 1000);
+"""
+
+
+def test_uploads_stop_nothing(cluster: Cluster, tmp_path: Path) -> None:
+    """Node closes its files by a system call of its own."""
+    with closing(sqlite3.connect(sample := tmp_path / "sample")) as connection:
+        connection.execute("CREATE TABLE t (n)")
+    for command in ["node", "--eval", UPLOADS, str(sample)], ["echo", "alive"]:
+        assert output_under_run(cluster, 0, tmp_path / "data", *command) == "alive\n"
 
 
 def test_node_starts_with_its_permission_model(cluster: Cluster, tmp_path: Path) -> None:

@@ -86,7 +86,7 @@ time.sleep({SURVEYED})"""
 def test_a_deletion_by_another_command_gets_no_such_warning(db: quorate.Database) -> None:
     with begun("print(); input()", stderr=subprocess.PIPE) as other:
         other.hear()
-        output(shell("rm data/a.db", ALLOW))
+        output(shell("mv data/eu/b.db data/a.db; sleep 1; rm data/a.db", ALLOW))
         other.tell()
         assert other.stderr and "moved or deleted" not in other.stderr.read()
 
@@ -99,6 +99,10 @@ UPLOADS = {
     "a rename from outside": "shutil.copyfile('sample', 'new'), os.rename('new', TO)",
     "a temporary file": """with tempfile.NamedTemporaryFile(dir='data', delete=False) as file:
     file.write(DATA), file.seek(0), os.rename(file.name, TO)""",
+    "a short first piece": """with open(TO, 'w+b', buffering=0) as file:
+    file.write(DATA[:3]), file.write(DATA[3:]), file.seek(0)""",
+    "a copy that can be read back": """with open(TO, 'w+b') as file:
+    os.sendfile(file.fileno(), os.open('sample', os.O_RDONLY), 0, len(DATA))""",
     "byte by byte, with a pause": """with open(TO, 'wb', buffering=0) as file:
     for at in range(len(DATA)): file.write(DATA[at:at + 1]), at == 511 and time.sleep(1)""",
 }
@@ -113,6 +117,28 @@ def test_an_upload_stops_nothing(db: quorate.Database, way: str) -> None:
         assert ended.returncode == 0 and "error" not in ended.stderr, ended.stderr
         assert "eu/up is a plain SQLite database that a program stored" in ended.stderr
     assert Path("data/eu/up").read_bytes() == Path("sample").read_bytes()
+
+
+def test_an_upload_stops_nothing_without_its_list(db: quorate.Database) -> None:
+    """At first the list cannot be opened, and later it is deleted."""
+    script = """mkdir data/.quorate-uploads; cp sample data/up; sleep 0.7
+    rmdir data/.quorate-uploads; sleep 0.7; rm data/.quorate-uploads; sleep 0.7"""
+    output(shell(script, "--strict")), output(shell("true"))
+
+
+def test_a_copy_in_wal_mode_that_a_sqlite_writes_is_a_plain_database(db: quorate.Database) -> None:
+    plain("sample", "PRAGMA journal_mode = WAL")
+    code = "(app := sqlite3.connect('data/up')).executescript('UPDATE t SET n = 8')"
+    writes = shlex.join([sys.executable, "-c", f"{HEAD}import time; {code}; time.sleep(600)"])
+    ended = shell(f"cp sample data/up; sleep 0.5; {UNHOOKED} {writes}", "--strict")
+    assert ended.returncode == -signal.SIGTERM
+
+
+def test_closing_a_file_breaks_no_lease(db: quorate.Database) -> None:
+    program = """import fcntl
+with open("leased", "wb", buffering=0) as file:
+    file.write(bytes(512)), fcntl.fcntl(file, fcntl.F_SETLEASE, fcntl.F_WRLCK)"""
+    output(python(program))
 
 
 def test_an_upload_is_known_after_a_restore_until_a_sqlite_writes_it(db: quorate.Database) -> None:
@@ -192,6 +218,12 @@ print(*os.listdir("{to}"), read("data/eu/b.db"))"""
     assert refused.returncode == 1 and "was not renamed" in refused.stderr
     ended = python(program)
     assert output(ended) == "page 7\n" and "stay at their old paths" in ended.stderr
+
+
+def test_a_copy_of_a_placeholder_moves_with_its_directory(db: quorate.Database) -> None:
+    output(shell("mkdir data/old"))
+    shutil.copyfile("data/a.db", "data/old/copy")
+    assert output(shell("mv data/old data/older; ls data/older", "--strict")) == "copy\n"
 
 
 def test_a_placeholder_without_a_database_is_not_read(db: quorate.Database) -> None:

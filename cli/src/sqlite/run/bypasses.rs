@@ -129,6 +129,10 @@ impl Watch {
                 let gone = self.placeholders.extract_if(.., |inner| inner.starts_with(&path));
                 self.pending.extend(gone.map(|inner| ((Deed::Removed, inner), Instant::now())));
                 continue;
+            } else if events.contains(ReadFlags::MOVED_TO) && is_signed_now() {
+                // Another placeholder has taken its place, and the event of its old name tells how.
+                self.placeholders.insert(path);
+                continue;
             } else {
                 self.placeholders.remove(&path).then_some(Deed::Removed)
             };

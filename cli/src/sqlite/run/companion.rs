@@ -24,6 +24,7 @@ use super::copying::{self, Copies, Sized};
 use super::moving::Moves;
 use super::placeholders::Survey;
 use super::service::Service;
+use super::uploads::Uploads;
 use super::{launch, place_of, processes};
 use crate::failure::Failure;
 use crate::output;
@@ -60,14 +61,8 @@ struct Companion {
     vacated: Mutex<VecDeque<String>>,
     sized: Mutex<VecDeque<Sized>>,
     announced: Announced,
+    uploads: Uploads,
     said: Mutex<BTreeSet<String>>,
-}
-
-/// What the guard has told of.
-#[derive(Default)]
-struct Reported {
-    plain: BTreeSet<PathBuf>,
-    uploads: BTreeSet<PathBuf>,
 }
 
 /// The command that starts the companion of this process. It needs the program's settings.
@@ -98,6 +93,7 @@ pub(in crate::sqlite) fn accompany(target: &Target, process: u32) -> Result<(), 
         vacated: Mutex::default(),
         sized: Mutex::default(),
         announced: Announced::default(),
+        uploads: Uploads::default(),
         said: Mutex::default(),
     });
     // None is joined, so that a cluster that does not answer cannot delay the end.
@@ -107,12 +103,12 @@ pub(in crate::sqlite) fn accompany(target: &Target, process: u32) -> Result<(), 
     let (serving, timeout, own_token) =
         (Arc::clone(&companion), target.node.timeout(), token.clone());
     thread::Builder::new().name("service".into()).spawn(move || {
-        let Companion { catalog, folder, turn, vacated, sized, announced, .. } = &*serving;
+        let Companion { catalog, folder, turn, vacated, sized, announced, uploads, .. } = &*serving;
         let keeps_copies = Folder::setting("keep_no_copies").is_none();
         let is_allowed = allows_delete;
         let moves = Moves { catalog, folder, is_allowed, keeps_copies, timeout, turn, vacated };
         let copies = Copies::new(catalog, folder, sized);
-        Service { token: own_token, copies, moves, announced }.serve(&listener);
+        Service { token: own_token, copies, moves, announced, uploads }.serve(&listener);
     })?;
     let (placeholders, found) = mpsc::sync_channel(1);
     let (is_watching, watch_ends) = mpsc::channel::<()>();
@@ -138,7 +134,7 @@ impl Companion {
         surveys: &SyncSender<Survey>,
         placeholders: SyncSender<Vec<PathBuf>>,
     ) -> bool {
-        let mut reported = Reported::default();
+        let mut said_uploads = BTreeSet::new();
         let mut due = Instant::now();
         loop {
             thread::sleep(TICK);
@@ -147,14 +143,14 @@ impl Companion {
             if began < due && !has_ended {
                 continue;
             }
-            let survey = self.survey(&mut reported, has_ended);
+            let survey = self.survey(&mut said_uploads, has_ended);
             if self.is_strict && !survey.plain.is_empty() {
                 return false;
             } else if has_ended {
                 return true;
             }
             let pause = if self.is_strict { STRICT_PAUSE } else { PAUSE };
-            due = Instant::now() + pause.max(survey.walk * SURVEY_SHARE);
+            due = Instant::now() + pause.max(survey.cost * SURVEY_SHARE);
             // A later one will do if a thread is busy.
             let _ = placeholders.try_send(survey.placeholders());
             let _ = surveys.try_send(survey);
@@ -201,9 +197,8 @@ impl Companion {
         }
     }
 
-    fn survey(&self, reported: &mut Reported, has_ended: bool) -> Survey {
-        let survey = Survey::of(&self.folder, &reported.plain);
-        reported.plain = survey.plain.iter().cloned().collect();
+    fn survey(&self, said_uploads: &mut BTreeSet<PathBuf>, has_ended: bool) -> Survey {
+        let survey = Survey::of(&self.folder, &self.uploads);
         let names = self.names.lock().unwrap_or_else(PoisonError::into_inner);
         let vacated = self.vacated.lock().unwrap_or_else(PoisonError::into_inner);
         let is_known = |name: String| names.contains(&name) || vacated.contains(&name);
@@ -216,7 +211,7 @@ impl Companion {
             self.say(format!("error: {outcome}{}", self.folder.refusal(path, replaces)));
         }
         for path in &survey.uploads {
-            if reported.uploads.len() < UPLOADS_SAID_MAX && reported.uploads.insert(path.clone()) {
+            if said_uploads.len() < UPLOADS_SAID_MAX && said_uploads.insert(path.clone()) {
                 let replaces = self.folder.name_of(path).is_ok_and(|name| names.contains(&name));
                 self.say(upload_warning(&self.folder, path, replaces));
             }

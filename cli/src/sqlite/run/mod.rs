@@ -42,6 +42,7 @@ use catalog::Catalog;
 use library::Preload;
 use placeholders::Survey;
 use service::Door;
+use uploads::Uploads;
 
 pub(super) use companion::accompany;
 pub(super) use library::print_extension;
@@ -82,7 +83,7 @@ fn prepare(options: &Run, again: &[OsString]) -> Result<Command, Failure> {
     catalog.connect()?;
     create_folder(&target.folder)?;
     let folder = folder_of(target)?;
-    let survey = Survey::of(&folder, &BTreeSet::new());
+    let survey = Survey::of(&folder, &Uploads::default());
     let names = catalog.names()?;
     drop(catalog);
     survey.retire_imported(&folder, &names)?;

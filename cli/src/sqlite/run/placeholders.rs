@@ -10,7 +10,8 @@ use quorate_sqlite::{Content, Folder};
 
 use super::super::copy::is_draft;
 use super::super::plain::beside;
-use super::{failed, uploads};
+use super::failed;
+use super::uploads::Uploads;
 use crate::failure::Failure;
 use crate::output;
 
@@ -28,14 +29,13 @@ pub(super) struct Survey {
     pub(super) plain: Vec<PathBuf>,
     /// The symbolic links that lead to a folder or a plain database outside.
     pub(super) exits: Vec<PathBuf>,
-    /// How long the walk through the folder took.
-    pub(super) walk: Duration,
+    /// How long it has worked.
+    pub(super) cost: Duration,
 }
 
 impl Survey {
-    /// Follows no symbolic link, and passes over what it may not read. `reported` has the plain
-    /// databases of the last survey.
-    pub(super) fn of(folder: &Folder, reported: &BTreeSet<PathBuf>) -> Survey {
+    /// Follows no symbolic link, and passes over what it may not read.
+    pub(super) fn of(folder: &Folder, uploads: &Uploads) -> Survey {
         let began = Instant::now();
         let (mut survey, mut folders) = (Survey::default(), vec![folder.path.clone()]);
         while let Some(next) = folders.pop() {
@@ -60,9 +60,10 @@ impl Survey {
                 }
             }
         }
-        survey.walk = began.elapsed();
         survey.plain.sort();
-        survey.uploads = uploads::take(folder, &mut survey.plain, reported);
+        let (uploads, waited) = uploads.take(folder, &mut survey.plain);
+        survey.uploads = uploads;
+        survey.cost = began.elapsed().saturating_sub(waited);
         survey
     }
 
@@ -194,7 +195,7 @@ mod tests {
         for name in ["own.db", "other.db"] {
             Folder::mark(&folder.path.join(name)).unwrap();
         }
-        let warnings = Survey::of(&folder, &BTreeSet::new()).update(
+        let warnings = Survey::of(&folder, &Uploads::default()).update(
             &folder,
             &BTreeSet::new(),
             &["own.db".into()],

@@ -1,9 +1,9 @@
 //! The companion's socket, at which `preload/ask.c` asks about the program's file operations.
 //!
 //! A request is five words, each ended by NUL: the token from the program's environment, a name for
-//! the asking thread, a verb, and two full paths. The answer is five numbers of 64 bits (an errno,
-//! the database's size, the seconds and nanoseconds of its time, and the length of a text), that
-//! text, and for `read` the database.
+//! the asking thread, a verb, and two full paths or, for `upload`, a line of its list. The answer
+//! is five numbers of 64 bits (an errno, the database's size, the seconds and nanoseconds of its
+//! time, and the length of a text), that text, and for `read` the database.
 //!
 //! The companion may have more rights than the program, so no request makes it change a path.
 
@@ -22,6 +22,7 @@ use quorate_sqlite::{Content, Error, Snapshot};
 use super::bypasses::Announced;
 use super::copying::Copies;
 use super::moving::Moves;
+use super::uploads::Uploads;
 use crate::failure::Failure;
 use crate::output;
 
@@ -61,6 +62,7 @@ pub(super) struct Service<'c> {
     pub(super) copies: Copies<'c>,
     pub(super) moves: Moves<'c>,
     pub(super) announced: &'c Announced,
+    pub(super) uploads: &'c Uploads,
 }
 
 impl Door {
@@ -162,6 +164,10 @@ impl Service<'_> {
             b"rename anew" => self.moves.rename(path, other, false),
             b"recognise" => self.recognise(path),
             b"hooked" => Answer::default(),
+            b"upload" => {
+                self.uploads.add(&path.to_string_lossy());
+                Answer::default()
+            }
             b"replace" => self.moves.replace(path),
             _ => Answer::refusal(
                 Errno::ENOSYS,

@@ -3,21 +3,25 @@
 //!
 //! `preload/uploads.c` notes each in a list in the folder. A line is the hash of a file's header
 //! and of its inode, which lasts through a rename. This module adds the hash of the header and the
-//! path, which lasts through a restore of the folder. A commit changes the header, so a file that a
-//! SQLite writes later is a plain database again.
+//! path, which lasts through a restore of the folder. A file that a SQLite writes later is a
+//! plain database again, since a commit changes the header. In WAL mode most do not, so such a
+//! file counts while a SQLite has it locked and has commits in its log.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::{BTreeSet, HashSet, VecDeque};
 use std::fs::{self, File};
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _, fchown};
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use nix::fcntl::{FcntlArg, fcntl};
 use nix::libc;
 use quorate_sqlite::Folder;
 
+use super::super::plain::beside;
 use super::library::PRELOAD_NAME;
 
 const LIST: &str = ".quorate-uploads";
@@ -30,41 +34,90 @@ const NOTING: Duration = Duration::from_millis(50);
 /// Beyond so many lines for files that are not in the folder, the older half of them is dropped.
 const STALE_MAX: usize = 10_000;
 
+/// So much of the list's end is read. It has room for 400 000 uploads.
+const LIST_BYTES_MAX: u64 = 16 << 20;
+
+/// SQLite's readers and writers lock this byte of a database.
+const SHARED_LOCK: i64 = 0x4000_0002;
+
+/// What a process remembers from one survey to the next.
+#[derive(Default)]
+pub(super) struct Uploads(Mutex<Memory>);
+
+#[derive(Default)]
+struct Memory {
+    /// The lines that the hook could not write itself, the newest first.
+    told: VecDeque<u64>,
+    /// The lines of the uploads, in case the list is deleted or cannot be written.
+    accepted: BTreeSet<u64>,
+    plain: BTreeSet<PathBuf>,
+}
+
 /// A SQLite file in the folder.
 struct Candidate {
     path: PathBuf,
     /// Its lines in the list, by its inode and by its path.
     keys: [u64; 2],
+    has_writer: bool,
 }
 
-/// Takes the uploads out of `plain`. It takes longer if one is neither listed nor `reported`.
-pub(super) fn take(
-    folder: &Folder,
-    plain: &mut Vec<PathBuf>,
-    reported: &BTreeSet<PathBuf>,
-) -> Vec<PathBuf> {
-    let list = folder.path.join(LIST);
-    let is_long = list.metadata().is_ok_and(|it| it.len() > STALE_MAX as u64 * LINE_BYTES);
-    if plain.is_empty() && !is_long {
-        return Vec::new();
+impl Uploads {
+    /// Takes a line for the list from the hook.
+    pub(super) fn add(&self, line: &str) {
+        if let Some(key) = key_of(line) {
+            let mut memory = self.memory();
+            memory.told.push_front(key);
+            memory.told.truncate(STALE_MAX);
+        }
     }
-    let all: Vec<Candidate> = plain.drain(..).filter_map(|it| Candidate::at(folder, it)).collect();
-    let mut lines = read(&list);
-    let mut listed: HashSet<u64> = lines.iter().copied().collect();
-    let mut being_written = BTreeSet::new();
-    if all.iter().any(|it| !it.is_in(&listed) && !reported.contains(&it.path)) {
-        // In this order, since a file is noted before it is closed.
-        being_written = write_only_files(folder);
-        thread::sleep(NOTING);
-        lines = read(&list);
-        listed.extend(&lines);
+
+    /// Takes the uploads out of `plain`. Also returns how long it has waited for the hook, which it
+    /// does at a new plain database.
+    pub(super) fn take(
+        &self,
+        folder: &Folder,
+        plain: &mut Vec<PathBuf>,
+    ) -> (Vec<PathBuf>, Duration) {
+        let all: Vec<Candidate> =
+            plain.drain(..).filter_map(|it| Candidate::at(folder, it)).collect();
+        if all.is_empty() && bytes_of_list(folder) <= STALE_MAX as u64 * LINE_BYTES {
+            return (Vec::new(), Duration::ZERO);
+        }
+        let began = Instant::now();
+        let mut lines = read(folder);
+        let mut known = self.known(&lines);
+        let mut being_written = BTreeSet::new();
+        let mut waited = Duration::ZERO;
+        if all.iter().any(|it| !it.is_in(&known) && !self.memory().plain.contains(&it.path)) {
+            // In this order, since a file is noted before it is closed.
+            being_written = files_being_written(folder);
+            thread::sleep(NOTING);
+            lines = read(folder);
+            known = self.known(&lines);
+            waited = began.elapsed();
+        }
+        let is_upload = |it: &Candidate| {
+            (it.is_in(&known) || being_written.contains(&it.path)) && !it.has_writer
+        };
+        let (uploads, others): (Vec<_>, Vec<_>) = all.into_iter().partition(is_upload);
+        plain.extend(others.into_iter().map(|it| it.path));
+        let accepted = uploads.iter().flat_map(|it| it.keys).collect();
+        // Without the right to write to the folder, the hook's own lines still count.
+        let _ = update(folder, &lines, &accepted);
+        let mut memory = self.memory();
+        memory.accepted = accepted;
+        memory.plain = plain.iter().cloned().collect();
+        (uploads.into_iter().map(|it| it.path).collect(), waited)
     }
-    let is_upload = |it: &Candidate| it.is_in(&listed) || being_written.contains(&it.path);
-    let (uploads, others): (Vec<_>, Vec<_>) = all.into_iter().partition(is_upload);
-    plain.extend(others.into_iter().map(|it| it.path));
-    // Without the right to write to the folder, the hook's own lines still count.
-    let _ = update(folder, &lines, &uploads.iter().flat_map(|it| it.keys).collect());
-    uploads.into_iter().map(|it| it.path).collect()
+
+    fn known(&self, lines: &[u64]) -> HashSet<u64> {
+        let memory = self.memory();
+        lines.iter().chain(&memory.told).chain(&memory.accepted).copied().collect()
+    }
+
+    fn memory(&self) -> MutexGuard<'_, Memory> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 impl Candidate {
@@ -76,12 +129,26 @@ impl Candidate {
         let inode = file.metadata().ok()?.ino().to_le_bytes();
         let inner = path.strip_prefix(&folder.path).ok()?.as_os_str().as_bytes();
         let keys = [hash(&header, &inode), hash(&header, inner)];
-        Some(Candidate { path, keys })
+        let has_log = beside(&path, "-wal").metadata().is_ok_and(|it| it.len() > 0);
+        Some(Candidate { path, keys, has_writer: has_log && is_locked(&file) })
     }
 
     fn is_in(&self, listed: &HashSet<u64>) -> bool {
         self.keys.iter().any(|key| listed.contains(key))
     }
+}
+
+fn is_locked(database: &File) -> bool {
+    let mut lock = libc::flock {
+        l_type: libc::F_WRLCK as i16,
+        l_whence: libc::SEEK_SET as i16,
+        l_start: SHARED_LOCK,
+        l_len: 1,
+        l_pid: 0,
+    };
+    fcntl(database, FcntlArg::F_GETLK(&mut lock)).is_ok()
+        && lock.l_start == SHARED_LOCK
+        && i32::from(lock.l_type) != libc::F_UNLCK
 }
 
 /// FNV-1a, as in the hook.
@@ -95,11 +162,21 @@ fn open(path: &Path, options: &mut fs::OpenOptions) -> io::Result<File> {
     options.custom_flags(libc::O_NOFOLLOW | libc::O_NONBLOCK).open(path)
 }
 
-fn read(list: &Path) -> Vec<u64> {
+fn bytes_of_list(folder: &Folder) -> u64 {
+    folder.path.join(LIST).symlink_metadata().map_or(0, |it| it.len())
+}
+
+fn read(folder: &Folder) -> Vec<u64> {
     let mut bytes = Vec::new();
-    let _ = open(list, File::options().read(true)).and_then(|mut it| it.read_to_end(&mut bytes));
-    let text = String::from_utf8_lossy(&bytes);
-    text.lines().filter_map(|line| u64::from_str_radix(line, 16).ok()).collect()
+    if let Ok(mut list) = open(&folder.path.join(LIST), File::options().read(true)) {
+        let start = SeekFrom::Start(bytes_of_list(folder).saturating_sub(LIST_BYTES_MAX));
+        let _ = list.seek(start).and_then(|_| list.take(LIST_BYTES_MAX).read_to_end(&mut bytes));
+    }
+    String::from_utf8_lossy(&bytes).lines().filter_map(key_of).collect()
+}
+
+fn key_of(line: &str) -> Option<u64> {
+    u64::from_str_radix(line, 16).ok()
 }
 
 /// Adds the missing ones of `wanted` to the list, and keeps that from growing without end.
@@ -108,7 +185,7 @@ fn update(folder: &Folder, lines: &[u64], wanted: &BTreeSet<u64>) -> io::Result<
     let text = |keys: Vec<&u64>| keys.iter().map(|it| format!("{it:016x}\n")).collect::<String>();
     let listed: HashSet<&u64> = lines.iter().collect();
     let missing: Vec<&u64> = wanted.iter().filter(|key| !listed.contains(key)).collect();
-    let is_too_long = lines.len() > wanted.len() + STALE_MAX;
+    let is_too_long = bytes_of_list(folder) > (wanted.len() + STALE_MAX) as u64 * LINE_BYTES;
     if missing.is_empty() && !is_too_long {
         return Ok(());
     } else if !is_too_long && let Ok(mut file) = open(&list, File::options().append(true)) {
@@ -126,9 +203,9 @@ fn update(folder: &Folder, lines: &[u64], wanted: &BTreeSet<u64>) -> io::Result<
     Ok(draft.persist(list).map(drop)?)
 }
 
-/// The files of the folder that a hooked process has open only for writing, as `cp` has during a
-/// long copy. The hook notes those only when they are closed.
-fn write_only_files(folder: &Folder) -> BTreeSet<PathBuf> {
+/// The files of the folder that a hooked process is writing as no SQLite would, as `cp` does during
+/// a long copy. The hook notes those only when they are closed.
+fn files_being_written(folder: &Folder) -> BTreeSet<PathBuf> {
     let entries = |path: &Path| fs::read_dir(path).into_iter().flatten().flatten();
     let mut files = BTreeSet::new();
     for process in entries(Path::new("/proc")).map(|it| it.path()) {
@@ -137,10 +214,18 @@ fn write_only_files(folder: &Folder) -> BTreeSet<PathBuf> {
             String::from_utf8_lossy(&maps).contains(PRELOAD_NAME)
         };
         for link in entries(&process.join("fd")) {
+            let has_moved = || {
+                let info = fs::read_to_string(process.join("fdinfo").join(link.file_name()));
+                info.is_ok_and(|it| it.split_whitespace().nth(1) != Some("0"))
+            };
             // The mode of such a link shows how the file is open.
-            let is_write_only = || link.metadata().is_ok_and(|it| it.mode() & 0o600 == 0o200);
+            let is_written = || match link.metadata().map_or(0, |it| it.mode() & 0o600) {
+                0o200 => true,
+                0o600 => has_moved(),
+                _ => false,
+            };
             let target = fs::read_link(link.path()).ok().filter(|it| it.starts_with(&folder.path));
-            files.extend(target.filter(|_| is_write_only() && is_hooked()));
+            files.extend(target.filter(|_| is_written() && is_hooked()));
         }
     }
     files
@@ -161,8 +246,8 @@ mod tests {
         let keys = [by_inode].into_iter().chain(1..=2 * STALE_MAX as u64);
         fs::write(&list, keys.map(|it| format!("{it:016x}\n")).collect::<String>()).unwrap();
         for _ in 0..2 {
-            assert_eq!(take(&folder, &mut vec![upload.clone()], &BTreeSet::new()), [&*upload]);
-            let lines = read(&list);
+            assert_eq!(Uploads::default().take(&folder, &mut vec![upload.clone()]).0, [&*upload]);
+            let lines = read(&folder);
             assert_eq!(lines.len(), STALE_MAX / 2 + 2);
             assert!([by_inode, by_path, 2 * STALE_MAX as u64].iter().all(|it| lines.contains(it)));
         }

@@ -31,7 +31,9 @@ static int walk(int base, const char *name, char *path, int depth) {
         if (S_ISDIR(found.st_mode)) {
             is_found = walk(directory, inner, path, depth + 1);
         } else if (path && may_be_placeholder(&found)) {
-            is_found = is_placeholder(directory, inner, AT_SYMLINK_NOFOLLOW, path);
+            /* A copy of a placeholder is an ordinary file. */
+            is_found = is_placeholder(directory, inner, AT_SYMLINK_NOFOLLOW, path) &&
+                       (is_signed(&found) || ask("look", path, "", -1).code != ENOENT);
         } else if (is_signed(&found)) {
             NEXT(unlinkat)(directory, inner, 0);
         }
@@ -76,7 +78,8 @@ void after_moving_directory(int moving, const char *path, int has_moved) {
     if (has_moved) {
         walk(moving, ".", NULL, 0);
         say(path, "was renamed, but it contains replicated databases, which stay at their old "
-                  "paths. To move them, rename them one by one, with --allow-delete");
+                  "paths. Those directories are created again. To move the databases, rename them "
+                  "one by one, with --allow-delete");
     }
     NEXT(close)(moving);
     errno = before;

@@ -193,6 +193,10 @@ int keep_beside(int file, int placeholder);
 /* Closes the placeholder that is kept for `file`, if there is one. */
 void release_placeholder(int file);
 
+/* closing.c */
+
+void before_closing(int file);
+
 /* directories.c */
 
 /* Returns -1 for a refusal. It fills `path` and `moving` for the next function. */
@@ -204,5 +208,5 @@ void after_moving_directory(int moving, const char *path, int has_moved);
 /* After a `write`. */
 void note_written_bytes(int file, const void *bytes, ssize_t length);
 
-/* Before a file that is open only for writing is closed. */
+/* Before a descriptor is closed. */
 void note_written_file(int file);

@@ -117,8 +117,9 @@ STAND_IN(int, statx, int base, const char *name, int flags, unsigned mask, struc
 }
 
 #if defined(__x86_64__) || defined(__aarch64__)
-/* Node calls statx in this way. */
+/* Node calls statx and close in this way. */
 STAND_IN(long, syscall, long number, long a, long b, long c, long d, long e, long f) {
+    if (number == SYS_close) before_closing(a);
     long result = raw_call(number, a, b, c, d, e, f);
     if (number == SYS_statx && !result) correct_extended(a, (char *)b, (struct statx *)e, CALLER);
     return result;
