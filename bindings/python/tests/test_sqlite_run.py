@@ -97,6 +97,15 @@ print(ctypes.CDLL(None).getenv(b"QUORATE_SECRET"))"""
         assert list(sqlite.files(nodes[0])) == ["a.db"]
 
 
+def test_the_companion_reads_a_secret_that_is_passed_as_a_descriptor() -> None:
+    Path("secret").write_text(SECRET)
+    program = HEAD + "make('data/a.db'); print(os.path.getsize('data/a.db'))"
+    with LocalCluster(1, EMPTY, secret=SECRET) as nodes:
+        flags = f"--node {nodes._addresses[0]} --secret-file /dev/fd/5"
+        line = shlex.join(under(sys.executable, "-c", program, flags=flags))
+        assert output(run("sh", "-c", f"{line} 5<secret")) == "8192\n"
+
+
 @pytest.mark.skipif(os.getuid() != 0, reason="only root can become another user")
 def test_a_program_gives_up_the_rights_of_root(
     empty_owner: quorate.Database, monkeypatch: pytest.MonkeyPatch

@@ -237,7 +237,8 @@ impl Companion {
 
 /// `replaces` if a replicated database has the file's name.
 fn upload_warning(folder: &Folder, path: &Path, replaces: bool) -> String {
-    let shown = path.display();
+    // The application's users may choose the name, with line breaks.
+    let shown = quorate::printable(&path.to_string_lossy()).to_string();
     let fact = format!(
         "warning: {shown} is a plain SQLite database that a program stored as an ordinary file. It \
          is not replicated, and SQLite cannot open it there"

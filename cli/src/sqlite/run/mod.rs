@@ -27,8 +27,8 @@ use std::ffi::OsString;
 use std::io::{self, ErrorKind};
 use std::os::fd::OwnedFd;
 use std::os::unix::process::CommandExt as _;
-use std::path::{self, Path};
-use std::process::Command;
+use std::path::{self, Path, PathBuf};
+use std::process::{self, Command};
 use std::{env, fs};
 
 use nix::unistd::geteuid;
@@ -96,8 +96,9 @@ fn prepare(options: &Run, again: &[OsString]) -> Result<Command, Failure> {
     for command in [&mut companion, &mut program] {
         command.env(Folder::variable("socket"), &name).env(Folder::variable("token"), &token);
         pass_settings(options, &folder, command);
-        pass_credentials(target, command);
     }
+    pass_credentials(target, &mut program, |path| path);
+    pass_credentials(target, &mut companion, outside_of_this_process);
     let [inotify, watched] = watch(&folder, &names).map_err(unstarted)?;
     launch::start(&companion, [listener.into(), inotify, watched]).map_err(unstarted)?;
     preload.apply(&mut program, &command[1..]);
@@ -184,13 +185,21 @@ fn place_of(target: &Target) -> [String; 2] {
 }
 
 /// The paths become absolute, since the program may change its directory.
-fn pass_credentials(target: &Target, command: &mut Command) {
+fn pass_credentials(target: &Target, command: &mut Command, adapt: fn(PathBuf) -> PathBuf) {
     for (flag, file) in target.node.credential_files() {
         // The variable of the key may hold the key itself.
-        let absolute = path::absolute(file).ok().filter(|_| file.exists());
+        let absolute = path::absolute(file).ok().filter(|_| file.exists()).map(adapt);
         let variable = format!("QUORATE_{}", flag.to_uppercase().replace('-', "_"));
         command.env(variable, absolute.as_deref().unwrap_or(file));
     }
+}
+
+/// The companion inherits no descriptor, so a path such as `/dev/fd/5` means nothing there.
+fn outside_of_this_process(path: PathBuf) -> PathBuf {
+    let number = path.strip_prefix("/dev/fd").or_else(|_| path.strip_prefix("/proc/self/fd"));
+    let Ok(number) = number else { return path };
+    let link = Path::new("/proc").join(process::id().to_string()).join("fd").join(number);
+    link.canonicalize().unwrap_or(link)
 }
 
 fn failed(path: &Path, error: &io::Error) -> Failure {
