@@ -4,13 +4,13 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::task::Waker;
 use std::time::Duration;
 
-use quorate::{Database, GuestOptions, LeaderLock, LockStatus, NodeId, Options};
+use quorate::{Database, GuestOptions, LeaderLock, LockStatus, NodeId};
 use quorate_kit::cluster::Cluster;
 use quorate_kit::{side_by_side, until};
 use quorate_sqlite::rusqlite::ErrorCode;
 use quorate_sqlite::{Abandoned, CLASSES, Files, Holder};
 
-use crate::support::{alone, code, connect, reason, records, run};
+use crate::support::{code, connect, reason, records, run};
 use crate::writers::{ADD, behind_relay, start, sum, without_lock};
 
 fn guest_of(cluster: &Cluster, node: u32) -> Database {
@@ -126,23 +126,23 @@ fn writers_with_and_without_the_lock_take_turns() {
 fn a_writer_does_not_block_behind_one_that_is_in_its_busy_handler() {
     static ENTERED: AtomicBool = AtomicBool::new(false);
     static MAY_RETURN: AtomicBool = AtomicBool::new(false);
-    fn handler(attempt: i32) -> bool {
-        // The first call is SQLite's own, before the writer has a place in the queue.
-        if attempt > 0 {
-            ENTERED.store(true, Ordering::SeqCst);
-            until(|| MAY_RETURN.load(Ordering::SeqCst));
-        }
+    fn handler(_: i32) -> bool {
+        ENTERED.store(true, Ordering::SeqCst);
+        until(|| MAY_RETURN.load(Ordering::SeqCst));
         true
     }
-    let database = alone(Options::default());
-    let [holder, waiter, latecomer] = [(); 3].map(|()| connect(&database));
-    run(&holder, "CREATE TABLE t (n); BEGIN IMMEDIATE");
+    let cluster = start(&[1]);
+    let (relay, guest) = behind_relay(&cluster);
+    let [waiter, latecomer] = [(); 2].map(|()| connect(&guest));
+    // Without a node, the first writer keeps its place in the queue while its handler runs.
+    relay.cut();
     waiter.busy_handler(Some(handler)).unwrap();
-    let waiting = std::thread::spawn(move || run(&waiter, "INSERT INTO t VALUES (1)"));
+    let waiting = std::thread::spawn(move || run(&waiter, ADD));
     until(|| ENTERED.load(Ordering::SeqCst));
-    run(&holder, "ROLLBACK");
+    relay.heal();
     latecomer.busy_timeout(Duration::from_millis(20)).unwrap();
-    assert_eq!(code(latecomer.execute_batch("BEGIN IMMEDIATE")), Some(ErrorCode::DatabaseBusy));
+    until(|| code(latecomer.execute(ADD, [])) == Some(ErrorCode::DatabaseBusy));
     MAY_RETURN.store(true, Ordering::SeqCst);
     waiting.join().unwrap();
+    assert_eq!(sum(cluster.db(0)), 1);
 }
