@@ -311,7 +311,8 @@ pub(crate) fn compare(reader: Reader<'_>, model: &Model) {
         for (key, id) in expected {
             let found: Vec<u64> = reader.ids(0, position, key).collect();
             assert!(found.contains(id), "{shape:?}: {id} among {found:?}");
-            assert!(found.is_sorted());
+            // A single index has a key once. Other keys with the same hash come in any order.
+            assert!(shape.is_single || found.is_sorted());
         }
         if shape.is_single {
             let keys: Vec<&[u8]> = expected.iter().map(|(key, _)| key.as_slice()).collect();
