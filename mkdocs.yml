@@ -97,8 +97,7 @@ nav:
       - Deploying a new version: guides/deployments.md
       - Schema changes: guides/schema-changes.md
       - Procedures: guides/procedures.md
-      - Worker processes: guides/workers.md
-      - Guests: guides/guests.md
+      - Workers and guests: guides/workers.md
       - Speed in Rust: guides/rust-speed.md
       - Scaling a cluster: guides/scaling.md
   - Coordination:
@@ -123,7 +122,6 @@ nav:
       - Deploying: operating/deploying.md
       - Two nodes and an arbiter: operating/pairs.md
       - Upgrading: operating/upgrading.md
-      - Upgrading from 0.1: operating/upgrading-from-0.1.md
       - Backups: operating/backups.md
       - Failures and repairs: operating/failures.md
       - Three bad days: operating/bad-days.md
@@ -140,7 +138,6 @@ nav:
       - Schema language: reference/schema.md
       - Guarantees: reference/guarantees.md
       - Limits: reference/limits.md
-      - Formats on disk: reference/formats.md
       - Glossary: reference/glossary.md
       - Python API:
           - Modules: reference/python/index.md
@@ -162,15 +159,11 @@ nav:
       - Changelog: repository/CHANGELOG.md
   - Internals:
       - Replication: internals/replication.md
-      - Performance:
-          - Summary and setting: internals/performance.md
-          - One node: internals/performance-one-node.md
-          - Clusters: internals/performance-clusters.md
-          - Python and SQL: internals/performance-python-sql.md
-          - Failures and operation: internals/performance-operation.md
-      - Testing: internals/testing.md
+      - Performance: internals/performance.md
       - Threat model: internals/threat-model.md
       - Architecture: repository/ARCHITECTURE.md
+      - Formats on disk: repository/engine/log/FORMATS.md
+      - Testing: repository/tests/README.md
       - Contributing: repository/CONTRIBUTING.md
       - Releasing: repository/RELEASING.md
       - Security policy: repository/SECURITY.md

@@ -1,4 +1,4 @@
-//! The classes that hold the files. Their text is a stored format (`docs/reference/formats.md`).
+//! The classes that hold the files. Their text is a stored format (`engine/log/FORMATS.md`).
 //!
 //! A file is cut into pages of 4 KiB, whatever SQLite's own page size. A page has eight fields,
 //! because the engine sends and logs only the long fields that an update changes.

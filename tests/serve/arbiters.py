@@ -1,4 +1,4 @@
-"""A process of `quorate arbiter`, and a client that follows docs/reference/formats.md."""
+"""A process of `quorate arbiter`, and a client that follows engine/log/FORMATS.md."""
 
 import hmac
 import os

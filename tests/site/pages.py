@@ -17,7 +17,15 @@ from mkdocs.structure.pages import Page
 ROOT = Path(__file__).resolve().parents[2]
 DOCS = ROOT / "docs"
 OUTSIDE = "repository/"
-IN_NAVIGATION = ("ARCHITECTURE", "CHANGELOG", "CONTRIBUTING", "RELEASING", "SECURITY")
+IN_NAVIGATION = (
+    "ARCHITECTURE",
+    "CHANGELOG",
+    "CONTRIBUTING",
+    "RELEASING",
+    "SECURITY",
+    "engine/log/FORMATS",
+    "tests/README",
+)
 #: Files in these folders are copied in if a page links to them, and so are all pictures.
 COPIED = ("deploy", "samples", "bindings/python/samples")
 PICTURES = (".svg", ".png")

@@ -186,7 +186,7 @@ fn readers_share_a_folder_and_store_nothing() {
 
 #[test]
 fn the_folder_of_a_node_is_saved_only_if_the_node_was_contradicted() {
-    const ENDING_AT: usize = 50; // see docs/reference/formats.md
+    const ENDING_AT: usize = 50; // see engine/log/FORMATS.md
     const CONTRADICTED: u8 = 4;
     let place = tempfile::tempdir().expect("a folder");
     let path = |name: &str| place.path().join(name).to_str().expect("it is text").to_owned();

@@ -237,7 +237,7 @@ table! {
             .but(&[(Serve, "1024")])
             .sets(field!(max_guests))
             .help("How many guests the node serves at a time (0 rejects all guests)")
-            .advice("[Guests](../guides/guests.md) are clients that hold a copy of the data. \
+            .advice("[Guests](../guides/workers.md) are clients that hold a copy of the data. \
                      Workers do not count.");
         STATEMENT_TIMEOUT = row("statement_timeout", Time(0, DAY), FILE)
             .by_default("no limit")

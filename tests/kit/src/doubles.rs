@@ -10,7 +10,7 @@ use quorate_engine::{
 };
 use quorate_log::{Folder, Log, Params};
 
-/// Overwrites a part of the state of a stopped node's log; `docs/reference/formats.md` has the
+/// Overwrites a part of the state of a stopped node's log; `engine/log/FORMATS.md` has the
 /// offsets.
 ///
 /// # Panics

@@ -1,6 +1,6 @@
 //! The helpers that tests and benchmarks share. The product must never depend on them.
 //!
-//! `docs/internals/testing.md` shows how to add a test, and `tests/three_nodes.rs` here is one to
+//! `tests/README.md` shows how to add a test, and `tests/three_nodes.rs` here is one to
 //! copy.
 //!
 //! | part | job | feature |

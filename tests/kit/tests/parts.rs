@@ -40,5 +40,5 @@ fn a_skipped_test_adds_one_line_with_its_name() {
 #[test]
 fn the_manual_shows_the_example_that_runs() {
     let (_, example) = include_str!("three_nodes.rs").split_once("\n\n").unwrap();
-    assert!(include_str!("../../../docs/internals/testing.md").contains(example));
+    assert!(include_str!("../../../tests/README.md").contains(example));
 }

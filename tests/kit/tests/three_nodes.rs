@@ -1,4 +1,4 @@
-//! The example of `docs/internals/testing.md`.
+//! The example of `tests/README.md`.
 
 use quorate_kit::cluster::Cluster;
 use quorate_kit::counters::{add, amount};

@@ -136,7 +136,7 @@ pub(crate) const LONG: &[Part] = &[
         what: "the product's slow tests, and those of samples, benchmarks and test programs",
         inputs: Inputs {
             tested: Inputs::SLOW_CRATES,
-            pages: &["docs/internals/testing.md"],
+            pages: &["tests/README.md"],
             ..Inputs::NONE
         },
         system: &[tools::MKFS, tools::CHROMIUM, tools::REDIS, tools::IPROUTE2],

@@ -437,7 +437,7 @@ fn a_node_whose_commit_is_contradicted_stops_and_keeps_it() {
 
 /// Puts a stopped node into a term that no node has used: entries are told apart by their terms.
 fn raise_term(folder: &Path) {
-    const TERM_AT: usize = 51; // see docs/reference/formats.md
+    const TERM_AT: usize = 51; // see engine/log/FORMATS.md
     overwrite_state(folder, TERM_AT, &1_000_u64.to_le_bytes());
 }
 
