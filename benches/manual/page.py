@@ -13,7 +13,7 @@ from pathlib import Path
 
 import summary
 import views
-from results import PAGES, ROOT, Result, Table, number
+from results import ROOT, SUMMARY_PAGE, TABLE_PAGES, Result, Table, number
 
 README = ROOT / "README.md"
 BLOCK = re.compile(r"(?ms)^<!-- (\w+)([\w -]*) -->\n.*?^<!-- end -->$")
@@ -41,9 +41,10 @@ def block(found: re.Match[str]) -> str:
 
 
 def files() -> dict[Path, str]:
-    folder = PAGES[0].parent
+    folder = SUMMARY_PAGE.parent
     plots = {folder / f"performance-{name}.svg": it for name, it in views.plots().items()}
-    return {page: BLOCK.sub(block, page.read_text("utf-8")) for page in (*PAGES, README)} | plots
+    pages = [*TABLE_PAGES, SUMMARY_PAGE, README]
+    return {page: BLOCK.sub(block, page.read_text("utf-8")) for page in pages} | plots
 
 
 def write() -> None:

@@ -8,8 +8,10 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 RESULTS = ROOT / "benches/results"
 MACHINE = RESULTS / "machine.json"
-#: The summary and the pages of tables, which share one directory with the plots.
-PAGES = sorted(ROOT.glob("docs/internals/performance*.md"))
+#: The manual's page. The plots are in its directory.
+SUMMARY_PAGE = ROOT / "docs/internals/performance.md"
+#: The pages of tables. Their prose is not generated, so a new run must not delete them.
+TABLE_PAGES = sorted(RESULTS.glob("*.md"))
 
 #: The head, and then the lines.
 Table = list[list[str]]

@@ -1,14 +1,25 @@
-"""The summary of the performance page, and the README's part of it, computed from the results."""
+"""The tables of the manual's performance page and of the README, computed from the results."""
 
 import json
+import os
 import re
 import statistics
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from results import MACHINE, PAGES, ROOT, Result, Row
-from views import Tables, at_leader, clusters, engines, everyday_medians, named
+from results import MACHINE, ROOT, SUMMARY_PAGE, TABLE_PAGES, Result, Row, number
+from views import (
+    Tables,
+    at_leader,
+    clusters,
+    engines,
+    everyday_medians,
+    failover,
+    named,
+    restarts,
+    takeover,
+)
 
 #: On a noisy machine, a smaller lead than this says nothing.
 LEVEL = 1.15
@@ -37,14 +48,19 @@ class Comparison:
 
     def line(self, folder: Path) -> list[str]:
         """The row of a table, for a page in this folder."""
-        link = f"{_page_of(self.section).relative_to(folder)}#{self.section}"
-        return [f"[{self.workload}]({link})", self.peer, self.figure(), self.verdict()]
+        link = _link(self.workload, self.section, folder)
+        return [link, self.peer, self.figure(), self.verdict()]
+
+
+def _link(text: str, section: str, folder: Path) -> str:
+    """A link to a section of the tables, for a page in this folder."""
+    return f"[{text}]({os.path.relpath(_page_of(section), folder)}#{section})"
 
 
 def _page_of(section: str) -> Path:
     found = [
         page
-        for page in PAGES
+        for page in TABLE_PAGES
         for heading in re.findall(r"(?m)^#+ (.*)", page.read_text("utf-8"))
         if re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") == section
     ]
@@ -188,7 +204,42 @@ HEAD = ["workload", "compared with", "Quorate's rate ÷ theirs", "Quorate is"]
 
 
 def summary() -> Tables:
-    yield [HEAD, *(it.line(PAGES[0].parent) for it in _comparisons())]
+    yield [HEAD, *(it.line(SUMMARY_PAGE.parent) for it in _comparisons())]
+
+
+def _figure(tables: Tables, row: str) -> str:
+    """The first figure of this row of a view's only table."""
+    [table] = tables
+    [cell] = [line[1] for line in table if line[0] == row]
+    return number(cell.split()[0])
+
+
+def _plans() -> Iterator[tuple[str, str, str]]:
+    """The section, the subject and the figure of each row."""
+    for row, fault in ("SIGKILL leader", "is killed"), ("cut leader", "is cut off"):
+        gap = _figure(failover(Result.of("failover")), row)
+        yield "failover", f"commits pause when the leader of three nodes {fault}", f"{gap} ms"
+    gap = _figure(takeover(Result.of("pair-faults")), "SIGKILL leader")
+    subject = "commits pause when the leader of a pair with read leases is killed"
+    yield "failover-in-a-pair", subject, f"{gap} ms"
+    seconds = _figure(restarts(Result.of("stalls")), "restart of a follower")
+    yield "recovery", "a follower restarts with a million records of 200 bytes", f"{seconds} s"
+    for row, event in [
+        ("a plain restart", "restarts"),
+        ("a restart after the import", "restarts just after their import"),
+        ("its disk is replaced", "rejoins with an empty disk"),
+    ]:
+        seconds = number(_cell("routine", row, "seconds", table=1))
+        yield "a-node-with-2-gb", f"a node with 2 GB of rows {event}", f"{seconds} s"
+    size = named(Result.of("engine").rows(unit="bytes/record"))["Quorate"]["median"]
+    subject = "memory for a record of 108 bytes, with a tree and a hash index"
+    yield "embedded-engines", subject, f"{number(size)} bytes"
+
+
+def planning() -> Tables:
+    folder = SUMMARY_PAGE.parent
+    lines = [[_link(subject, section, folder), figure] for section, subject, figure in _plans()]
+    yield [["case", "measured"], *lines]
 
 
 def headlines() -> Tables:

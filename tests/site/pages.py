@@ -27,7 +27,7 @@ IN_NAVIGATION = (
     "tests/README",
 )
 #: Files in these folders are copied in if a page links to them, and so are all pictures.
-COPIED = ("deploy", "samples", "bindings/python/samples")
+COPIED = ("deploy", "samples", "bindings/python/samples", "benches/results")
 PICTURES = (".svg", ".png")
 LANGUAGES = {"service": "ini", "yml": "yaml", "Dockerfile": "docker"}
 
@@ -97,8 +97,8 @@ def on_files(files: Files, config: MkDocsConfig) -> None:
         if path.suffix == ".md":
             links = LINK.finditer(path.read_text(encoding="utf-8"))
             for target in (target_of(link, path) for link in links if link["target"]):
-                is_sample = any(target.is_relative_to(ROOT / folder) for folder in COPIED)
-                if is_sample or target.suffix in PICTURES:
+                is_copied = any(target.is_relative_to(ROOT / folder) for folder in COPIED)
+                if is_copied or target.suffix in PICTURES:
                     waiting.append(target)
 
 

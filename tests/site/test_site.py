@@ -114,6 +114,12 @@ def test_the_first_page_lists_all_pages() -> None:
     assert [p for p in DOCS.glob("*/*.md") if f"({p.relative_to(DOCS)})" not in index] == []
 
 
+def test_the_performance_page_links_to_copies_of_the_tables() -> None:
+    tables = (ROOT / "benches/results").glob("*.md")
+    wanted = {f"../repository/benches/results/{page.stem}.html" for page in tables}
+    assert wanted and wanted <= parsed(SITE / "internals/performance.html").links
+
+
 def test_anchors_are_those_of_github() -> None:
     assert anchor("A node's --log_file, or -", "-") == "a-nodes---log_file-or--"
 
