@@ -24,7 +24,7 @@ use crate::local::open_cluster;
 use crate::rounds::{Contestant, Effort, compare};
 use crate::{AnyError, Length};
 
-const CSV: &[u8] = include_bytes!("../../cli/data/airports.csv");
+const CSV: &[u8] = include_bytes!("../../demo/data/airports.csv");
 
 const SCHEMA: &str = "
     declare database figures;

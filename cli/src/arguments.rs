@@ -6,11 +6,11 @@ use std::ffi::OsString;
 use clap::error::ErrorKind;
 use clap::{CommandFactory as _, FromArgMatches as _, Parser};
 use clap_complete::Shell;
+use quorate_demo::DemoOptions;
 
 use crate::backup::has_node;
 use crate::backup::options::{self as backup, ActionOptions};
 use crate::cert::{CertAction, CertOptions};
-use crate::demo::DemoOptions;
 use crate::doctor::DoctorOptions;
 use crate::operator::{MemberOptions, RecoverOptions, RevokeOptions, StatusOptions};
 use crate::schema::SchemaOptions;
@@ -30,19 +30,6 @@ pub(crate) struct Arguments {
 /// The subcommands.
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Subcommand {
-    /// Run a demo cluster on this machine: load data, kill the leader, and verify the result
-    #[command(
-        long_about = "Run a demo cluster on this machine.\n\n\
-                      Starts the nodes as processes on the loopback interface. Each node loads its \
-                      share of 28 298 airports into one replicated database. During the load, the \
-                      leader is killed with SIGKILL, and it is restarted once the other nodes \
-                      commit again. Then all nodes update and delete airports, increment the same \
-                      counters and move money between the same accounts. Finally, each node's \
-                      records and indexes are compared with the acknowledged writes. The demo \
-                      writes no files, except that --stay stores the user's secret in ~/.quorate.",
-        after_help = help::DEMO,
-        after_long_help = help::whole(help::DEMO, help::DEMO_MORE)
-    )]
     Demo(DemoOptions),
     /// Run a cluster node, or a local test cluster
     #[command(after_help = serve::HELP)]
@@ -161,22 +148,8 @@ impl Arguments {
         arguments: impl IntoIterator<Item = OsString>,
     ) -> Result<Self, clap::Error> {
         let arguments = Self::parse_words(&arguments.into_iter().collect::<Vec<_>>())?;
-        if let Subcommand::Demo(DemoOptions { nodes, kill: Some(kill), .. }) = arguments.subcommand
-            && kill >= nodes
-        {
-            let message =
-                format!("--kill {kill} is out of range: the nodes are numbered 0 to {}", nodes - 1);
-            return Err(Self::command().error(ErrorKind::ValueValidation, message));
-        }
-        if let Subcommand::Demo(DemoOptions { stay: true, nodes, json, .. }) = arguments.subcommand
-            && (json || nodes == 1)
-        {
-            let message = if json {
-                "--stay cannot be used with --json"
-            } else {
-                "--stay needs --nodes 2 or more: a standalone database accepts no connections"
-            };
-            return Err(Self::command().error(ErrorKind::ArgumentConflict, message));
+        if let Subcommand::Demo(options) = &arguments.subcommand {
+            options.check().map_err(|error| error.format(&mut Self::command()))?;
         }
         if let Subcommand::Member(MemberOptions { node: None, .. }) = arguments.subcommand {
             let message = "no node specified. Pass --node ADDR or set QUORATE_NODE";

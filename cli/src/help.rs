@@ -7,35 +7,6 @@ pub(crate) fn whole(first: &str, more: &str) -> String {
     format!("{first}\n\n{more}")
 }
 
-pub(crate) const DEMO: &str =
-    "Each option can also be set by the environment variable shown next to it.";
-
-pub(crate) const DEMO_MORE: &str = "\
-QUORATE_LOG=debug turns on the nodes' debug log. A node's log is shown if the node fails.
-
-Exit status:
-  0    all checks passed (with --stay: and Ctrl-C then stopped the cluster)
-  1    a check failed, a node died or the time limit was exceeded
-  2    invalid arguments
-  130  interrupted; all nodes have been stopped
-
---json prints one object, even if the run did not finish:
-  ok                  true if the run finished and all checks passed
-  error               why the run did not finish, or null
-  version             version of the quorate command
-  elapsed_s           duration of the run, in seconds
-  nodes               for each node: node (its id), restarted (true for the killed node), commits, \
-commits_per_second, p50_us and p99_us (latency including retries), retries, failover_gap_ms \
-(longest time without a commit around the kill), records, state_hash
-  commits, commits_per_second  totals for all nodes
-  in_doubt            operations that were in progress in the killed process
-  refused             operations that had no effect
-  failover            killed_node, was_leader, term, loaded_percent, gap_ms, rejoin_ms, or null
-  failover_skipped    why no node was killed, or null
-  records             final number of records in each class
-  index, state_hash   the log index that all nodes reached, and the state hash at that index
-  checks              for each check: name, ok, detail";
-
 pub(crate) const STATUS: &str = "\
 Each option can also be set by the environment variable shown next to it.
 

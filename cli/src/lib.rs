@@ -10,7 +10,6 @@ mod backup;
 mod cert;
 mod compile;
 mod daemon;
-mod demo;
 mod doctor;
 mod failure;
 mod help;
@@ -20,7 +19,6 @@ mod key;
 mod lock;
 mod names;
 mod operator;
-mod output;
 mod report;
 mod schema;
 mod serve;
@@ -36,6 +34,8 @@ mod zookeeper;
 
 use std::ffi::OsString;
 use std::io::{self, Write as _};
+
+use quorate_output as output;
 
 use arguments::{Arguments, Subcommand};
 
@@ -64,7 +64,9 @@ pub fn run(arguments: impl IntoIterator<Item = OsString>, program: &[OsString]) 
 
 fn obey(subcommand: Subcommand, program: &[OsString]) -> u8 {
     match subcommand {
-        Subcommand::Demo(options) => demo::run(&options, program),
+        Subcommand::Demo(options) => {
+            quorate_demo::run(&options, program, Some(&output::shell::command(program)))
+        }
         Subcommand::Serve(options) => serve::run(&options, program),
         Subcommand::Arbiter(options) => arbiter::run(&options),
         Subcommand::Shell(options) => shell::shell(&options),
@@ -84,8 +86,11 @@ fn obey(subcommand: Subcommand, program: &[OsString]) -> u8 {
         Subcommand::Zookeeper(options) => zookeeper::run(&options),
         Subcommand::Lock(options) => lock::lock(&options, program),
         Subcommand::Elect(options) => lock::elect(&options, program),
-        Subcommand::Completions { shell } => output::raw(&arguments::completions(shell)),
-        Subcommand::DemoNode => demo::run_node(),
+        Subcommand::Completions { shell } => {
+            output::raw(&arguments::completions(shell));
+            SUCCESS
+        }
+        Subcommand::DemoNode => quorate_demo::run_node(),
         Subcommand::Warden(options) => lock::watch(&options, program),
         Subcommand::Launch(options) => lock::launch(&options),
     }

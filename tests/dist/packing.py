@@ -115,7 +115,7 @@ def command(out: Path, processor: str) -> Path:
     texts = {
         path: call(*emulator, program, "completions", shell) for shell, path in COMPLETIONS.items()
     }
-    for licence in [*ROOT.glob("LICENSE-*"), ROOT / "cli/data/airports.LICENSE"]:
+    for licence in [*ROOT.glob("LICENSE-*"), ROOT / "demo/data/airports.LICENSE"]:
         texts[f"share/doc/quorate/{licence.name}"] = licence.read_text("utf-8")
     texts[f"share/doc/quorate/{notices.FILE}"] = notices.of("quorate-cli", processor)
     texts["share/doc/quorate/LICENSE-GLIBC"] = glibc_notice(processor)

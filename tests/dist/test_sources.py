@@ -38,7 +38,7 @@ def test_each_public_crate_has_its_licences_and_the_files_that_it_includes(tmp_p
 
 def test_the_source_distribution_is_whole_and_keeps_profiles_and_versions(tmp_path):
     folder = unpack(packing.sdist(tmp_path), tmp_path)
-    assert (folder / "cli/data/airports.csv").exists()
+    assert (folder / "demo/data/airports.csv").exists()
     assert not list(folder.rglob("*.so"))
     assert "==== ring" in (folder / "LICENSE-THIRD-PARTY").read_text()
 

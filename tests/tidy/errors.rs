@@ -15,7 +15,7 @@ const PYTHON_EXPORTS: &str = "bindings/python/python/quorate/__init__.py";
 const PYTHON_ERRORS: &str = "bindings/python/python/quorate/_errors.py";
 const HEADER: &str = "bindings/c/include/quorate.h";
 const PROBLEM_KINDS: &str = "cluster/replica/src/problem_kind.rs";
-const COMMAND: &str = "cli/src/";
+const COMMAND: [&str; 2] = ["cli/src/", "demo/src/"];
 const RUST_EXPORTS: &str = "src/lib.rs";
 
 /// `quorate` exports this crate as a module.
@@ -162,7 +162,7 @@ fn add_command(sources: &[Source], names: &mut Names) {
             names.add(&format!("problem {kind}"), PROBLEM_KINDS, true);
         }
     }
-    for source in sources.iter().filter(|source| source.path.starts_with(COMMAND)) {
+    for source in sources.iter().filter(|it| COMMAND.iter().any(|dir| it.path.starts_with(dir))) {
         for (_, help) in source.strings() {
             let Some((_, list)) = help.split_once("xit status") else { continue };
             let firsts = list.lines().filter_map(|line| line.strip_prefix("  ")?.split(' ').next());

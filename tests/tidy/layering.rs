@@ -88,6 +88,7 @@ const LAYERS: &[Layer] = &[
         ],
     },
     Layer { folder: "engine/forks/src/locks.rs", ours: &[], foreign: Some(&["nix"]), words: &[] },
+    Layer { folder: "engine/forks/src/tasks/", ours: &[], foreign: Some(&[]), words: &[] },
     Layer {
         folder: "engine/forks/",
         ours: &[],
@@ -247,12 +248,17 @@ const LAYERS: &[Layer] = &[
         foreign: None,
         words: &[],
     },
+    Layer { folder: "cli/output/", ours: &["quorate"], foreign: None, words: &[] },
+    // A newcomer's first build, which must stay short.
+    Layer { folder: "demo/", ours: &["quorate", "quorate-output"], foreign: None, words: &[] },
     Layer {
         folder: "cli/",
         ours: &[
             "quorate",
             "quorate-coordination",
+            "quorate-demo",
             "quorate-monitor",
+            "quorate-output",
             "quorate-schema-compile",
             "quorate-server",
             "quorate-sql",

@@ -86,13 +86,13 @@ const SQL: Layers = &[
 
 const CLI: Layers = &[
     // What the subcommands share.
-    &["help", "interrupt", "allocator", "name_services", "names", "output", "sizes"],
+    &["help", "interrupt", "allocator", "name_services", "names", "sizes"],
     &["daemon", "report", "terminal"],
     &["failure", "inserts"],
     &["key", "statements", "whole_file"],
     // The subcommands, each with its options.
     &["compile"],
-    &["demo", "doctor", "lock", "operator", "zookeeper"],
+    &["doctor", "lock", "operator", "zookeeper"],
     &["cert", "serve", "source"],
     &["arbiter", "backup", "schema", "transfer"],
     &["sqlite"],

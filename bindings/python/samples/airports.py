@@ -3,7 +3,7 @@
 With a country, whose highest airport it marks:
 
     pip install polars
-    python samples/airports.py ../../cli/data/airports.csv AT
+    python samples/airports.py ../../demo/data/airports.csv AT
 """
 
 from __future__ import annotations

@@ -2,8 +2,8 @@
 
 Give an airport's code, or a latitude and a longitude:
 
-    python samples/nearest_airports.py ../../cli/data/airports.csv vie
-    python samples/nearest_airports.py ../../cli/data/airports.csv -16.8 179.9
+    python samples/nearest_airports.py ../../demo/data/airports.csv vie
+    python samples/nearest_airports.py ../../demo/data/airports.csv -16.8 179.9
 
 A spatial index measures on a flat map, which stretches towards the poles and ends at the date line.
 So its nearest airports are only a guess. But the circle through the farthest of them must hold the

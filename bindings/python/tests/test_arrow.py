@@ -148,7 +148,7 @@ def test_a_frame_says_in_which_time_zone_its_moments_are(db: quorate.Database) -
 def test_airports_are_loaded_watched_and_counted() -> None:
     root = Path(__file__).parents[3]
     sample = root / "bindings/python/samples/airports.py"
-    data = root / "cli/data/airports.csv"
+    data = root / "demo/data/airports.csv"
     told = run_python(sample, data, "AT", check=True).stdout
     assert "28298 airports" in told and "update: Airport(icao='LOSM'" in told and "12579" in told
 

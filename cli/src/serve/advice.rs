@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use quorate_server::Settings;
 
 use super::ServeOptions;
-use crate::demo::{command, quoted};
 use crate::output;
+use crate::output::shell::{command, quoted};
 
 pub(super) struct Advice {
     /// A service has a file or a list, and its operator reads the log.

@@ -198,7 +198,7 @@ fn main() -> ExitCode {
 }
 
 fn demo() -> Result<(), String> {
-    process::run(Command::new(programs::program("quorate")?).args(["demo", "--seconds", "6"]))
+    process::run(Command::new(programs::program("quorate-demo")?).args(["--seconds", "6"]))
 }
 
 /// Its planted bugs do nothing unless a test asks for one, so one build serves both commands.

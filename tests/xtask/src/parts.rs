@@ -134,11 +134,7 @@ pub(crate) const LONG: &[Part] = &[
     Part {
         name: "slow",
         what: "the product's slow tests, and those of samples, benchmarks and test programs",
-        inputs: Inputs {
-            tested: Inputs::SLOW_CRATES,
-            pages: &["tests/README.md"],
-            ..Inputs::NONE
-        },
+        inputs: Inputs { tested: Inputs::SLOW_CRATES, pages: &["tests/README.md"], ..Inputs::NONE },
         system: &[tools::MKFS, tools::CHROMIUM, tools::REDIS, tools::IPROUTE2],
         jobs: &[Job(Alone, "xtask rust slow"), Job(Alone, "xtask rust high")],
         ..USUAL
@@ -153,7 +149,7 @@ pub(crate) const LONG: &[Part] = &[
     Part {
         name: "demo",
         what: "the README's demo",
-        inputs: Inputs { built: &["quorate-cli"], ..Inputs::NONE },
+        inputs: Inputs { built: &["quorate-demo"], ..Inputs::NONE },
         needs_programs: true,
         jobs: &[Job(Alone, "xtask demo")],
         ..USUAL

@@ -16,8 +16,12 @@ pub(crate) const PROFILE: &str = "tested";
 pub(crate) const ARE_BUILT: &str = "QUORATE_PROGRAMS_ARE_BUILT";
 
 /// Every build names all of them for their features, so that no crate is compiled twice.
-const PACKAGES: [&str; 3] =
-    ["--package=quorate-c", "--package=quorate-cli", "--package=quorate-faults"];
+const PACKAGES: [&str; 4] = [
+    "--package=quorate-c",
+    "--package=quorate-cli",
+    "--package=quorate-demo",
+    "--package=quorate-faults",
+];
 
 /// The same for the measurements. `benches/manual/run.py` adds Python's.
 const MEASURED: [&str; 5] = [

@@ -30,8 +30,9 @@ fn set(names: &str) -> BTreeSet<&str> {
 fn parts_that_run(name: &str) -> &'static str {
     match name {
         "quorate-c" => "c",
-        "quorate-cli" => "demo serve zookeeper c",
+        "quorate-cli" => "serve zookeeper c",
         "quorate-cluster" => "mpi",
+        "quorate-demo" => "demo",
         "quorate-faults" => "faults",
         "quorate-histories" => "python",
         "quorate-model" => "model",
@@ -188,8 +189,8 @@ fn files_at(path: &str) -> impl Iterator<Item = &'static str> {
 
 #[test]
 fn paths_are_found_however_they_are_written() {
-    let text = "include_str!(\"../../docs/guides/sql.md\")\nROOT / \"cli/data\" / \"a/b\"\n\
+    let text = "include_str!(\"../../docs/guides/sql.md\")\nROOT / \"demo/data\" / \"a/b\"\n\
                 run(\"guides/python.md\", \"/\")\n// \"docs/index.md\"\n";
-    let expected = ["docs/guides/sql.md", "cli/data", "docs/guides/python.md"];
+    let expected = ["docs/guides/sql.md", "demo/data", "docs/guides/python.md"];
     assert_eq!(paths_in("sql/src/lib.rs", text), expected);
 }

@@ -19,7 +19,7 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
-use super::protocol::Operation;
+use crate::protocol::Operation;
 
 /// Identifies an operation: its node, and the number that the node gave it.
 pub(crate) type OperationKey = (u32, u64);

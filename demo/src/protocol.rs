@@ -7,7 +7,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::data::Airport;
+use crate::data::Airport;
 
 /// From the demo to a node.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -24,11 +24,11 @@ use quorate::{
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use tracing_subscriber::EnvFilter;
 
-use super::data::{self, Airports};
-use super::dump;
-use super::protocol::{Command, Report};
-use super::reporter::{Fatal, Reporter};
-use super::work::{WORKERS, Worker};
+use crate::data::{self, Airports};
+use crate::dump;
+use crate::protocol::{Command, Report};
+use crate::reporter::{Fatal, Reporter};
+use crate::work::{WORKERS, Worker};
 use crate::{FAILURE, SUCCESS};
 
 /// The exit status when the demo is gone.
@@ -75,7 +75,7 @@ struct Open {
 }
 
 /// Runs a node until it has stopped or its standard input closes.
-pub(crate) fn run() -> u8 {
+pub fn run() -> u8 {
     if let Err(error) = leave_signals_to_the_demo() {
         crate::output::note(&format!("quorate: cannot install signal handlers: {error}"));
         return FAILURE;

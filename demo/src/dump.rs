@@ -6,12 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate::schema::{ClassDef, IndexDef, IndexKind};
 use quorate::{Access, Database, Error, Handle, Isolation, Transaction, Value};
 
-use super::data::Airport;
-use super::protocol::{IndexWalk, Operation, Record, Report};
-use super::reporter::{Fatal, Reporter};
+use crate::data::Airport;
+use crate::protocol::{IndexWalk, Operation, Record, Report};
+use crate::reporter::{Fatal, Reporter};
 
 /// The visible log index and its state hash, in hexadecimal.
-pub(super) fn state(database: &Database) -> Result<(u64, String), Fatal> {
+pub(crate) fn state(database: &Database) -> Result<(u64, String), Fatal> {
     // The hash belongs to the newest state, so no commit may be applied between the calls.
     loop {
         let before = database.visible_index();
@@ -23,7 +23,7 @@ pub(super) fn state(database: &Database) -> Result<(u64, String), Fatal> {
 }
 
 /// Reports all records and walks all indexes, at one snapshot; then lets the engine check itself.
-pub(super) fn dump(
+pub(crate) fn dump(
     database: &Database,
     reporter: &Reporter,
 ) -> Result<(Vec<IndexWalk>, Option<String>), Fatal> {

@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use super::protocol::{Command, Report};
+use crate::protocol::{Command, Report};
 
 /// How much of a node's standard error is kept, in lines.
 const STDERR_LINES: usize = 40;
@@ -44,7 +44,7 @@ pub(crate) enum EventKind {
 
 /// All node processes.
 pub(crate) struct Processes {
-    /// The program and arguments that start the `quorate` command.
+    /// The program and arguments that start this program again.
     program: Vec<OsString>,
     nodes: Vec<Option<Process>>,
     sender: Sender<Event>,

@@ -4,37 +4,37 @@ use std::io::{self, BufWriter, Write as _};
 use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
-use super::protocol::Report;
+use crate::protocol::Report;
 
 /// Writes reports from any thread, and holds the clock for their timestamps.
-pub(super) struct Reporter {
+pub(crate) struct Reporter {
     out: Mutex<BufWriter<io::Stdout>>,
     started: Instant,
 }
 
 /// An error that the node cannot handle; the node ends.
-pub(super) struct Fatal {
-    pub(super) reason: String,
-    pub(super) address_in_use: bool,
+pub(crate) struct Fatal {
+    pub(crate) reason: String,
+    pub(crate) address_in_use: bool,
 }
 
 impl Reporter {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self { out: Mutex::new(BufWriter::new(io::stdout())), started: Instant::now() }
     }
 
     /// Sends a report now.
-    pub(super) fn say(&self, report: &Report) {
+    pub(crate) fn say(&self, report: &Report) {
         self.write(report, true);
     }
 
     /// Sends a report together with the next one.
-    pub(super) fn say_later(&self, report: &Report) {
+    pub(crate) fn say_later(&self, report: &Report) {
         self.write(report, false);
     }
 
     /// Microseconds since the process started.
-    pub(super) fn now_us(&self) -> u64 {
+    pub(crate) fn now_us(&self) -> u64 {
         self.started.elapsed().as_micros() as u64
     }
 
@@ -52,7 +52,7 @@ impl Reporter {
 
 impl Fatal {
     /// Creates the error from any printable reason.
-    pub(super) fn new(reason: impl std::fmt::Display) -> Self {
+    pub(crate) fn new(reason: impl std::fmt::Display) -> Self {
         Self { reason: reason.to_string(), address_in_use: false }
     }
 }

@@ -12,12 +12,12 @@ use quorate::{
     Access, CommitError, Connection, Database, Error, Handle, Isolation, Transaction, Value,
 };
 
-use super::data::{ACCOUNTS, Airport, Airports, COUNTERS, OPENING_BALANCE};
-use super::protocol::{Operation, Report};
-use super::reporter::{Fatal, Reporter};
+use crate::data::{ACCOUNTS, Airport, Airports, COUNTERS, OPENING_BALANCE};
+use crate::protocol::{Operation, Report};
+use crate::reporter::{Fatal, Reporter};
 
 /// How many workers a node has, each with a connection and a thread.
-pub(super) const WORKERS: usize = 4;
+pub(crate) const WORKERS: usize = 4;
 
 /// The most rows that one transaction loads, when the load is late.
 const ROWS_PER_TRANSACTION_MAX: usize = 100;
@@ -28,7 +28,7 @@ const NO_QUORUM_LIMIT: Duration = Duration::from_secs(30);
 const NO_QUORUM_PAUSE: Duration = Duration::from_millis(5);
 
 /// One worker, over all commands of its process.
-pub(super) struct Worker {
+pub(crate) struct Worker {
     id: usize,
     node: u32,
     life: u32,
@@ -70,18 +70,18 @@ impl Random {
 
 impl Worker {
     /// A worker of one process of a node.
-    pub(super) fn new(id: usize, node: u32, life: u32) -> Self {
+    pub(crate) fn new(id: usize, node: u32, life: u32) -> Self {
         let seed = u64::from(node) << 32 | u64::from(life) << 16 | id as u64;
         Self { id, node, life, operations: 0, random: Random(seed) }
     }
 
     /// Its position among the node's workers.
-    pub(super) fn id(&self) -> usize {
+    pub(crate) fn id(&self) -> usize {
         self.id
     }
 
     /// Inserts the counters and accounts.
-    pub(super) fn setup(&mut self, database: &Database, reporter: &Reporter) -> Result<(), Fatal> {
+    pub(crate) fn setup(&mut self, database: &Database, reporter: &Reporter) -> Result<(), Fatal> {
         let mut tools = Tools::new(database, reporter)?;
         let ended = self.run(&mut tools, Operation::Setup, Isolation::Snapshot, |transaction| {
             for number in (0..COUNTERS).map(unsigned) {
@@ -102,7 +102,7 @@ impl Worker {
 
     /// Inserts rows: `uncertain` ones only if they are not there, the others in transactions as
     /// small as the time allows.
-    pub(super) fn load(
+    pub(crate) fn load(
         &mut self,
         database: &Database,
         reporter: &Reporter,
@@ -136,7 +136,7 @@ impl Worker {
     }
 
     /// Updates, deletes, increments and transfers at random until the time is over.
-    pub(super) fn change(
+    pub(crate) fn change(
         &mut self,
         database: &Database,
         reporter: &Reporter,

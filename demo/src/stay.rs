@@ -2,26 +2,27 @@
 //!
 //! Nothing is checked any more and no time limit applies: the user may kill and remove nodes.
 
-use std::env;
-use std::ffi::OsString;
 use std::net::SocketAddr;
-use std::path::Path;
 use std::sync::atomic::Ordering;
 
-use super::conductor::{Conductor, POLL, free_addresses};
-use super::processes::EventKind;
-use super::protocol::Report;
+use crate::conductor::{Conductor, POLL, free_addresses};
+use crate::processes::EventKind;
+use crate::protocol::Report;
 use crate::{FAILURE, SUCCESS, output};
 
 const JOINED: &str = r#"    "SELECT a.number AS account, a.balance, count(*) AS transfers
      FROM Posting p JOIN Account a ON a.number = p.target
      WHERE p.kind = 'transfer' GROUP BY 1 ORDER BY 3 DESC LIMIT 5""#;
 
+const INSTALLING: &str = "\
+They need the `quorate` command, which is not part of this demo. Install it from the clone:
+  cargo install --locked --path cli";
+
 impl Conductor<'_> {
     /// Prints commands to try, and blocks until the user interrupts or no node is left. Gives the
     /// exit status.
-    pub(super) fn stay(&mut self, program: &[OsString]) -> u8 {
-        output::line(&self.invitation(&command(program)));
+    pub(crate) fn stay(&mut self, command: Option<&str>) -> u8 {
+        output::line(&self.invitation(command));
         while !self.interrupted.load(Ordering::Relaxed) {
             let Some(event) = self.processes.receive(POLL) else { continue };
             let node = event.node;
@@ -46,7 +47,8 @@ impl Conductor<'_> {
     }
 
     /// Only commands are indented, and they work in the order in which they stand.
-    fn invitation(&self, quorate: &str) -> String {
+    fn invitation(&self, command: Option<&str>) -> String {
+        let quorate = command.unwrap_or("quorate");
         let (first, last) = (self.addresses[0], self.options.nodes - 1);
         let status = format!("  {quorate} status --node {first}");
         let member = format!("  {quorate} member --node {first}");
@@ -61,6 +63,9 @@ impl Conductor<'_> {
                  {member} transfer {last}"
             ),
         ];
+        if command.is_none() {
+            paragraphs.insert(1, INSTALLING.to_owned());
+        }
         if let Ok(&[reader]) = free_addresses(1).as_deref() {
             paragraphs.push(format!(
                 "Add a node without a vote, and read an airport from it (needs the Python \
@@ -90,20 +95,4 @@ impl Conductor<'_> {
         ];
         statements.join("; \\\n    ")
     }
-}
-
-/// This command as a shell finds it: after `cargo run` it is not on the `PATH`.
-pub(crate) fn command(program: &[OsString]) -> String {
-    let path = env::var_os("PATH").unwrap_or_default();
-    let found = env::split_paths(&path).find(|folder| folder.join("quorate").is_file());
-    let own = program.first().and_then(|file| Path::new(file).parent());
-    if found.is_some() && found.as_deref() == own {
-        return "quorate".to_owned();
-    }
-    program.iter().map(|word| quoted(&word.to_string_lossy())).collect::<Vec<_>>().join(" ")
-}
-
-pub(crate) fn quoted(word: &str) -> String {
-    let is_plain = word.chars().all(|char| char.is_alphanumeric() || "/._-".contains(char));
-    if is_plain { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
 }

@@ -18,7 +18,7 @@ pub(crate) const ACCOUNTS: u32 = 24;
 /// The initial balance of each account.
 pub(crate) const OPENING_BALANCE: i64 = 1_000;
 
-const CSV: &[u8] = include_bytes!("../../data/airports.csv");
+const CSV: &[u8] = include_bytes!("../data/airports.csv");
 
 const DDL: &str = include_str!("demo.ddl");
 

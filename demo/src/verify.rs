@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
-use super::data::{ACCOUNTS, Airport, Airports, COUNTERS, OPENING_BALANCE};
-use super::model::{Model, OperationKey};
-use super::protocol::{Operation, Record};
+use crate::data::{ACCOUNTS, Airport, Airports, COUNTERS, OPENING_BALANCE};
+use crate::model::{Model, OperationKey};
+use crate::protocol::{Operation, Record};
 
 /// How many differences are spelled out; the rest is counted.
 const SHOWN: usize = 5;

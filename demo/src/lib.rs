@@ -1,8 +1,11 @@
-//! `quorate demo`: a cluster of processes on this machine that loads real data, loses its leader,
-//! runs conflicting transactions, and is then checked write by write.
+//! The demo: a cluster of processes on this machine that loads real data, loses its leader, runs
+//! conflicting transactions, and is then checked write by write.
+//!
+//! It is `quorate demo`, and also the program `quorate-demo`. That program is a newcomer's first
+//! build, so this crate must not use SQL or anything else above the crate `quorate`.
 //!
 //! ```text
-//!   conductor (this process)              node processes (`quorate internal-node`)
+//!   conductor (this process)              node processes (`internal-node`)
 //!   ------------------------   commands   ------------------------------------
 //!   phases, model, judgement  --------->  node: command loop
 //!   figures, summary          <---------  work: load, changes; dump: records and indexes
@@ -18,6 +21,7 @@ mod dump;
 mod figures;
 mod model;
 mod node;
+mod options;
 mod processes;
 mod progress;
 mod protocol;
@@ -33,25 +37,29 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
+use quorate_output as output;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 
-use crate::output;
-use crate::{FAILURE, SUCCESS};
-
-pub(crate) use conductor::DemoOptions;
 use conductor::{Conductor, DemoError};
 use progress::Progress;
 use summary::{NodeSummary, Summary};
 use verify::Verdict;
 
-pub(crate) use node::run as run_node;
-pub(crate) use stay::{command, quoted};
+pub use node::run as run_node;
+pub use options::DemoOptions;
+
+const SUCCESS: u8 = 0;
+
+const FAILURE: u8 = 1;
 
 /// The status that shells give to a command that SIGINT ended.
 const INTERRUPTED: u8 = 130;
 
-/// Runs the demo and prints the summary. `program` starts the command in another process.
-pub(crate) fn run(options: &DemoOptions, program: &[OsString]) -> u8 {
+/// Runs the demo, prints the summary, and returns the exit status.
+///
+/// `program` starts a process that calls [`run_node`] when it gets the argument `internal-node`.
+/// `command` is what the user types for the `quorate` command, if the caller is that command.
+pub fn run(options: &DemoOptions, program: &[OsString], command: Option<&str>) -> u8 {
     let interrupted = match catch_signals() {
         Ok(interrupted) => interrupted,
         Err(error) => {
@@ -75,7 +83,7 @@ pub(crate) fn run(options: &DemoOptions, program: &[OsString]) -> u8 {
     // Dropping the conductor ends the processes.
     let staying = (options.stay && summary.ok).then_some(conductor);
     output::line(&if options.json { summary.to_json() } else { summary.to_text() });
-    staying.map_or(code, |mut conductor| conductor.stay(program))
+    staying.map_or(code, |mut conductor| conductor.stay(command))
 }
 
 /// Runs all phases. After an error, the summary and the conductor hold the results so far.

@@ -1,5 +1,4 @@
-//! The results of the demo, as tables and as JSON. The JSON is described in
-//! `docs/reference/command.md`.
+//! The results of the demo, as tables and as the JSON that `--help` describes.
 
 use std::collections::BTreeMap;
 
@@ -228,7 +227,7 @@ fn rounded_if_any<S: Serializer>(number: &Option<f64>, serializer: S) -> Result<
 }
 
 /// The role of the killed node, in words.
-pub(super) fn role(was_leader: bool) -> &'static str {
+pub(crate) fn role(was_leader: bool) -> &'static str {
     if was_leader { "the leader" } else { "a follower" }
 }
 

@@ -20,19 +20,18 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use clap::builder::BoolishValueParser;
-
-use super::data::Airports;
-use super::figures::Figures;
-use super::model::Model;
-use super::processes::{Event, EventKind, Processes};
-use super::progress::Progress;
-use super::protocol::{Command, IndexWalk, Record, Report};
-use super::summary::{Check, Failover, role};
-use super::verify::{Verdict, Verifier};
+use crate::data::Airports;
+use crate::figures::Figures;
+use crate::model::Model;
+use crate::options::DemoOptions;
+use crate::processes::{Event, EventKind, Processes};
+use crate::progress::Progress;
+use crate::protocol::{Command, IndexWalk, Record, Report};
+use crate::summary::{Check, Failover, role};
+use crate::verify::{Verdict, Verifier};
 
 /// How long the conductor waits for an event before it looks at the clock again.
-pub(super) const POLL: Duration = Duration::from_millis(20);
+pub(crate) const POLL: Duration = Duration::from_millis(20);
 
 /// The time allowed beyond the work, and after each record that arrives for the check.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -58,40 +57,6 @@ const SETTLE_ATTEMPTS: u32 = 20;
 /// How long a node may take to stop and exit.
 const STOP_WITHIN: Duration = Duration::from_secs(30);
 
-/// Options of `quorate demo`.
-///
-/// The summary goes to standard output, progress to standard error.
-#[derive(clap::Args, Clone, Debug)]
-pub(crate) struct DemoOptions {
-    /// Number of nodes to start, 1 to 7. With fewer than 3, no node is killed, because no quorum
-    /// would remain
-    #[arg(long, value_name = "COUNT", env = "QUORATE_DEMO_NODES", default_value_t = 3)]
-    #[arg(value_parser = clap::value_parser!(u32).range(1..=7))]
-    pub(crate) nodes: u32,
-
-    /// Approximate time to load and change data, in seconds, 1 to 3600
-    #[arg(long, value_name = "SECONDS", env = "QUORATE_DEMO_SECONDS", default_value_t = 10)]
-    #[arg(value_parser = clap::value_parser!(u64).range(1..=3600))]
-    pub(crate) seconds: u64,
-
-    /// Kill this node instead of the leader
-    #[arg(long, value_name = "NODE", env = "QUORATE_DEMO_KILL")]
-    #[arg(value_parser = clap::value_parser!(u32).range(0..=6))]
-    pub(crate) kill: Option<u32>,
-
-    /// Leave the cluster running after the check, until Ctrl-C, and print commands to try
-    #[arg(long, env = "QUORATE_DEMO_STAY", value_parser = BoolishValueParser::new())]
-    pub(crate) stay: bool,
-
-    /// Print one JSON object instead of the tables, and no progress
-    #[arg(long, env = "QUORATE_DEMO_JSON", value_parser = BoolishValueParser::new())]
-    pub(crate) json: bool,
-
-    /// Print no progress, only the summary
-    #[arg(long, env = "QUORATE_DEMO_QUIET", value_parser = BoolishValueParser::new())]
-    pub(crate) quiet: bool,
-}
-
 /// Why a run did not come to its end.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum DemoError {
@@ -112,40 +77,40 @@ pub(crate) enum DemoError {
 /// The conductor's view of one node.
 pub(crate) struct NodeView {
     /// The number of the node's current process; late events of earlier processes are ignored.
-    pub(super) life: u32,
+    pub(crate) life: u32,
     /// The node was killed and restarted.
     pub(crate) restarted: bool,
     pub(crate) figures: Figures,
     /// The start of the node's current work, if it is working.
     working_since: Option<Instant>,
     ready: bool,
-    pub(super) status: Option<(Option<u32>, u64)>,
+    pub(crate) status: Option<(Option<u32>, u64)>,
     /// Answers to [`Command::Mark`], in microseconds of the node's clock.
-    pub(super) marks: Vec<u64>,
-    pub(super) done: bool,
+    pub(crate) marks: Vec<u64>,
+    pub(crate) done: bool,
     /// The log index and state hash last reported.
     pub(crate) reached: Option<(u64, String)>,
-    pub(super) records: Vec<Record>,
-    pub(super) dump: Option<(Vec<IndexWalk>, Option<String>)>,
-    pub(super) stopped: bool,
-    pub(super) closed: bool,
+    pub(crate) records: Vec<Record>,
+    pub(crate) dump: Option<(Vec<IndexWalk>, Option<String>)>,
+    pub(crate) stopped: bool,
+    pub(crate) closed: bool,
     /// The process is expected to end.
     may_end: bool,
 }
 
 /// Runs the demo. See the module.
 pub(crate) struct Conductor<'a> {
-    pub(super) options: &'a DemoOptions,
-    pub(super) interrupted: &'a AtomicBool,
-    pub(super) progress: &'a Progress,
-    pub(super) airports: Airports,
-    pub(super) model: Model,
-    pub(super) processes: Processes,
-    pub(super) nodes: Vec<NodeView>,
-    pub(super) addresses: Vec<SocketAddr>,
+    pub(crate) options: &'a DemoOptions,
+    pub(crate) interrupted: &'a AtomicBool,
+    pub(crate) progress: &'a Progress,
+    pub(crate) airports: Airports,
+    pub(crate) model: Model,
+    pub(crate) processes: Processes,
+    pub(crate) nodes: Vec<NodeView>,
+    pub(crate) addresses: Vec<SocketAddr>,
     /// Keeps other users of the machine out of the cluster.
     secret: String,
-    pub(super) checks: Vec<Check>,
+    pub(crate) checks: Vec<Check>,
     started: Instant,
     work_began: Instant,
     /// When the newest record arrived for the check, since the start.
@@ -291,13 +256,13 @@ impl<'a> Conductor<'a> {
     }
 
     /// Sends a command that is answered by [`Report::Done`].
-    pub(super) fn command(&mut self, node: u32, command: &Command) {
+    pub(crate) fn command(&mut self, node: u32, command: &Command) {
         self.nodes[node as usize].done = false;
         self.processes.send(node, command);
     }
 
     /// Like [`Self::command`], and counts the command's time as work.
-    pub(super) fn work(&mut self, node: u32, command: &Command) {
+    pub(crate) fn work(&mut self, node: u32, command: &Command) {
         self.nodes[node as usize].working_since = Some(Instant::now());
         self.command(node, command);
     }
@@ -463,7 +428,7 @@ fn describe_status(status: Option<ExitStatus>) -> String {
 
 /// Loopback addresses that are free now. Their ports are below the range that the system uses for
 /// outgoing connections, so the cluster's own connections cannot take the port of a dead node.
-pub(super) fn free_addresses(count: u32) -> io::Result<Vec<SocketAddr>> {
+pub(crate) fn free_addresses(count: u32) -> io::Result<Vec<SocketAddr>> {
     const FIRST: u16 = 20_000;
     const PORTS: u16 = 12_000;
     // Start at a random port, so that concurrent demos seldom collide.

@@ -1,4 +1,4 @@
-//! Writing to standard output and standard error.
+//! Writing to standard output and standard error, for the `quorate` command and the demo.
 //!
 //! A reader that went away (`quorate demo | head -1`) is no reason to panic: the text is lost, and
 //! the exit status still reports the result.
@@ -6,50 +6,49 @@
 //! Much of the output comes from outside: addresses, errors, schemas, file names. None of it may
 //! control the terminal, so all of it goes through [`shown`].
 
+pub mod shell;
+
 use std::fmt::Write as _;
 use std::io::{self, Write as _};
 
 use serde::Serialize;
 
-use crate::SUCCESS;
-
 /// Writes some lines to standard output.
-pub(crate) fn line(text: &str) {
+pub fn line(text: &str) {
     try_line(text);
 }
 
 /// [`line()`] for endless output. False means that the reader has gone.
-pub(crate) fn try_line(text: &str) -> bool {
+pub fn try_line(text: &str) -> bool {
     let mut out = io::stdout().lock();
     writeln!(out, "{}", shown(text)).and_then(|()| out.flush()).is_ok()
 }
 
 /// Writes a text of our own to standard output as it is.
-pub(crate) fn raw(text: &[u8]) -> u8 {
+pub fn raw(text: &[u8]) {
     let mut out = io::stdout().lock();
     let _ = out.write_all(text).and_then(|()| out.flush());
-    SUCCESS
 }
 
 /// Writes some lines to standard error.
-pub(crate) fn note(text: &str) {
+pub fn note(text: &str) {
     let _ = writeln!(io::stderr().lock(), "{}", shown(text));
 }
 
 /// The text with all terminal control characters escaped, except line breaks.
-pub(crate) fn shown(text: &str) -> String {
+pub fn shown(text: &str) -> String {
     text.split('\n').map(quorate::printable).collect::<Vec<_>>().join("\n")
 }
 
 /// A value as one line of JSON.
-pub(crate) fn to_json(value: &impl Serialize) -> String {
+pub fn to_json(value: &impl Serialize) -> String {
     let json = serde_json::to_string(value).expect("a tree of names, texts and numbers is JSON");
     shown_json(&json)
 }
 
 /// Equivalent JSON with terminal control characters escaped. ASCII controls are left alone, because
 /// JSON has them only between values.
-pub(crate) fn shown_json(json: &str) -> String {
+pub fn shown_json(json: &str) -> String {
     let mut shown = String::with_capacity(json.len());
     for char in json.chars() {
         if char < '\x7f'
