@@ -8,6 +8,8 @@ use std::sync::Arc;
 use std::task::Waker;
 use std::time::Duration;
 
+use quorate_forks::tasks::Slot;
+
 use crate::{Access, BeginError, CommitError, DecodedWriteSet, Index, Submission, TransactionId};
 
 /// Orders the commits of replicated classes, in place of a standalone database's built-in order.
@@ -115,6 +117,25 @@ pub trait CommitTicket: Send + Sync {
     /// provisional blocks until it has the real one, and gives `None` if there will be none.
     fn id(&self, submitted: TransactionId) -> Option<TransactionId> {
         Some(submitted)
+    }
+}
+
+/// The ticket of a submission that another thread answers.
+impl CommitTicket for Slot<Result<Acknowledged, CommitError>> {
+    fn wait(&self) -> Result<Acknowledged, CommitError> {
+        Slot::wait(self)
+    }
+
+    fn try_wait(&self) -> Option<Result<Acknowledged, CommitError>> {
+        Slot::try_wait(self)
+    }
+
+    fn wait_for(&self, limit: Duration) -> Option<Result<Acknowledged, CommitError>> {
+        Slot::wait_for(self, limit)
+    }
+
+    fn wake_later(&self, task: Waker) {
+        Slot::wake_later(self, task);
     }
 }
 

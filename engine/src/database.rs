@@ -23,7 +23,7 @@ use crate::pending::Pending;
 use crate::room::Room;
 use crate::statistics::Counters;
 use crate::store::{self, HeldSnapshot, REPLICATED, Root, Unhashed};
-use crate::tasks::Pool;
+use crate::tasks;
 use crate::transact;
 use crate::workers::Attached;
 use crate::write_set::changed_records;
@@ -93,7 +93,7 @@ pub(crate) struct Shared {
     pub(crate) series: AtomicU64,
     /// How many connections are open, as the sum of their [`User`]s, or [`CLOSED`].
     connections: AtomicU64,
-    pool: Arc<Pool>,
+    pool: quorate_forks::tasks::Pool,
 }
 
 /// True while no transaction may begin: see `writer::readers`. It has its own cache lines, since
@@ -209,7 +209,7 @@ impl Database {
         body: impl FnMut(&Transaction<'_>) -> Result<R, Error> + Send + 'static,
     ) -> Result<R, Error> {
         let database = self.clone();
-        let started = self.shared.pool.start(move || database.transact(isolation, body));
+        let started = tasks::start(&self.shared.pool, move || database.transact(isolation, body));
         started.map_err(|error| Error::NotStarted { problem: error.to_string() })?.await
     }
 
@@ -372,7 +372,7 @@ impl Shared {
             attached: None,
             fork_depth: params.is_shared.then(quorate_forks::depth),
             chosen: Chosen::default(),
-            pool: Pool::new(params.max_connections),
+            pool: tasks::pool(params.max_connections),
             params,
             reserved_bytes: reserved_bytes.into(),
             growth_bytes,

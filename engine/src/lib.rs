@@ -108,7 +108,8 @@ pub use room::{MemoryReport, Voter};
 #[doc(hidden)]
 pub use schema_change::{GapCount, classes_to_read};
 pub use statistics::{ClassStatistics, Counted, IndexStatistics, Statistics};
-pub use tasks::wake_task;
+#[doc(hidden)]
+pub use transact::{pause_before_retry, retry_pause};
 pub use transaction::{
     Batch, CommitHandle, Committed, Cursor, Failed, Matches, Position, Record, Rows, Savepoint,
     Scan, Search, Transaction, panic_message,

@@ -5,28 +5,25 @@
 
 use std::mem::ManuallyDrop;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::task::Poll;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crossbeam_channel::{Receiver, Sender, bounded};
+use crossbeam_channel::{Receiver, bounded};
 use pyo3::prelude::*;
 use quorate::forks::limits::free_bytes;
+use quorate::forks::tasks::{Pool, PoolParams};
 
 use crate::errors::error;
 use crate::waiting::{Process, let_go};
 use crate::wakeups::Bell;
 
-/// How long an idle thread stays, and how many do.
+/// How long an idle thread stays.
 const REST: Duration = Duration::from_millis(100);
-const IDLE_MAX: usize = 32;
 
 /// SQLite's compiler recurses, so it gets as much stack as in the main thread.
 const STACK_BYTES: usize = 8 << 20;
-
-type Job = Box<dyn FnOnce() + Send>;
 
 /// A call that runs in another thread. It goes on if this is dropped.
 pub(crate) struct Errand<T: Send> {
@@ -38,17 +35,16 @@ pub(crate) struct Errand<T: Send> {
 
 impl<T: Send + 'static> Errand<T> {
     pub(crate) fn start(work: impl FnOnce() -> T + Send + 'static) -> PyResult<Self> {
-        let ((give, result), done) = (bounded(1), Bell::new());
+        let (give, result) = bounded(1);
+        let done = Bell::new();
         let waker = done.waker();
-        let job: Job = Box::new(move || {
+        let pool = pool_of_this_process();
+        let kept = Arc::clone(&pool);
+        pool.run(move || {
+            drop(kept); // a pool that was dropped any earlier would drop this job
             drop(give.send(catch_unwind(AssertUnwindSafe(work))));
             waker.wake();
-        });
-        let pool = Pool::here();
-        if let Err(unwanted) = pool.give.try_send(job) {
-            let thread = quorate::forks::Thread::named("quorate-waits");
-            thread.stack_size(STACK_BYTES).spawn(move || pool.serve(unwanted.into_inner()))?;
-        }
+        })?;
         Ok(Self { result: Some(result), done, process: Process::this() })
     }
 
@@ -99,36 +95,19 @@ impl<T: Send> Drop for Errand<T> {
     }
 }
 
-struct Pool {
-    /// Has no capacity, so it takes a job only while a thread is idle.
-    give: Sender<Job>,
-    jobs: Receiver<Job>,
-    idle: AtomicUsize,
-    process: Process,
+/// A forked child neither drops its parent's pool nor waits for a lock that the parent held.
+fn pool_of_this_process() -> Arc<Pool> {
+    static POOL: Mutex<Option<(Process, ManuallyDrop<Arc<Pool>>)>> = Mutex::new(None);
+    let Ok(mut known) = POOL.try_lock() else { return new_pool() };
+    known.take_if(|(process, _)| !process.is_this());
+    let (_, pool) = known.get_or_insert_with(|| (Process::this(), ManuallyDrop::new(new_pool())));
+    Arc::clone(pool)
 }
 
-impl Pool {
-    fn new() -> Arc<Self> {
-        let (give, jobs) = bounded(0);
-        Arc::new(Self { give, jobs, idle: AtomicUsize::new(0), process: Process::this() })
-    }
-
-    /// A forked child neither drops its parent's pool nor waits for a lock that the parent held.
-    fn here() -> Arc<Self> {
-        static POOL: Mutex<Option<ManuallyDrop<Arc<Pool>>>> = Mutex::new(None);
-        let Ok(mut pool) = POOL.try_lock() else { return Self::new() };
-        pool.take_if(|pool| !pool.process.is_this());
-        Arc::clone(pool.get_or_insert_with(|| ManuallyDrop::new(Self::new())))
-    }
-
-    fn serve(&self, first: Job) {
-        let mut next = Some(first);
-        while let Some(job) = next.take() {
-            job();
-            if self.idle.fetch_add(1, Ordering::Relaxed) < IDLE_MAX {
-                next = self.jobs.recv_timeout(REST).ok();
-            }
-            self.idle.fetch_sub(1, Ordering::Relaxed);
-        }
-    }
+fn new_pool() -> Arc<Pool> {
+    let mut params = PoolParams::new("quorate-waits", usize::MAX);
+    params.waiting_max = 0;
+    params.idle = REST;
+    params.stack_bytes = Some(STACK_BYTES);
+    Arc::new(Pool::new(params))
 }

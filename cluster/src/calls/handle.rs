@@ -2,14 +2,12 @@
 //!
 //! A waker is the program's code, so a reply is never completed under a lock that a call needs.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll};
 
 use quorate_engine::TransactionId;
-use quorate_forks::locks::{Condvar, Mutex};
-use tracing::warn;
+use quorate_forks::tasks::Slot;
 
 use crate::procedure::{CallError, CallResult, Called, Permit};
 
@@ -21,28 +19,16 @@ use crate::procedure::{CallError, CallResult, Called, Permit};
 #[must_use = "the outcome of the call is only available through this handle"]
 pub struct CallHandle {
     /// None once a poll has returned the outcome.
-    meeting: Option<Arc<Meeting>>,
+    slot: Option<Arc<Slot<Called>>>,
     pub(crate) id: Option<TransactionId>,
 }
 
 /// The end that completes a call. If it is dropped unsent, the call ends with `Stopped`.
 #[derive(Debug)]
 pub(crate) struct Reply {
-    meeting: Arc<Meeting>,
+    slot: Arc<Slot<Called>>,
     permit: Option<Permit>,
     outcome: Option<Called>,
-}
-
-#[derive(Debug, Default)]
-struct Meeting {
-    state: Mutex<State>,
-    done: Condvar,
-}
-
-#[derive(Debug, Default)]
-struct State {
-    outcome: Option<Called>,
-    waker: Option<Waker>,
 }
 
 const TAKEN: &str = "a call's handle is not used after a poll has given its outcome";
@@ -58,28 +44,17 @@ impl CallHandle {
     ///
     /// If a poll has already returned the outcome.
     pub fn wait(self) -> Result<CallResult, CallError> {
-        let meeting = self.meeting.as_ref().expect(TAKEN);
-        let mut state = meeting.state.lock();
-        loop {
-            match state.outcome.take() {
-                Some(outcome) => return outcome,
-                None => meeting.done.wait(&mut state),
-            }
-        }
+        self.slot.as_ref().expect(TAKEN).wait()
     }
 
     /// True once the outcome is known.
     pub fn is_done(&self) -> bool {
-        self.meeting.as_ref().is_none_or(|meeting| meeting.state.lock().outcome.is_some())
+        self.slot.as_ref().is_none_or(|slot| slot.is_filled())
     }
 
     /// As [`CallHandle::is_done`], after waiting up to `limit` for the outcome.
     pub(crate) fn is_done_within(&self, limit: std::time::Duration) -> bool {
-        self.meeting.as_ref().is_none_or(|meeting| {
-            let mut state = meeting.state.lock();
-            meeting.done.wait_while_for(&mut state, |state| state.outcome.is_none(), limit);
-            state.outcome.is_some()
-        })
+        self.slot.as_ref().is_none_or(|slot| slot.is_filled_within(limit))
     }
 
     /// The call's id; only a node assigns one, unless it refuses the call immediately. Asking for
@@ -90,9 +65,9 @@ impl CallHandle {
     }
 
     pub(crate) fn pending(permit: Option<Permit>) -> (Self, Reply) {
-        let meeting = Arc::<Meeting>::default();
-        let handle = Self { meeting: Some(Arc::clone(&meeting)), id: None };
-        (handle, Reply { meeting, permit, outcome: None })
+        let slot = Slot::new();
+        let handle = Self { slot: Some(Arc::clone(&slot)), id: None };
+        (handle, Reply { slot, permit, outcome: None })
     }
 
     pub(crate) fn done(outcome: Called) -> Self {
@@ -106,15 +81,8 @@ impl Future for CallHandle {
     type Output = Result<CallResult, CallError>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        let mut state = self.meeting.as_ref().expect(TAKEN).state.lock();
-        let Some(outcome) = state.outcome.take() else {
-            if !state.waker.as_ref().is_some_and(|known| known.will_wake(context.waker())) {
-                state.waker = Some(context.waker().clone());
-            }
-            return Poll::Pending;
-        };
-        drop(state);
-        self.meeting = None;
+        let outcome = std::task::ready!(self.slot.as_ref().expect(TAKEN).poll(context));
+        self.slot = None;
         Poll::Ready(outcome)
     }
 }
@@ -128,8 +96,9 @@ impl std::fmt::Debug for CallHandle {
 
 impl Drop for CallHandle {
     fn drop(&mut self) {
-        // The waker may keep a whole task alive.
-        drop(self.meeting.take().and_then(|meeting| meeting.state.lock().waker.take()));
+        if let Some(slot) = &self.slot {
+            slot.forget_task();
+        }
     }
 }
 
@@ -142,13 +111,6 @@ impl Reply {
 impl Drop for Reply {
     fn drop(&mut self) {
         self.permit = None; // first, so that a caller that hears the outcome finds the room free
-        let mut state = self.meeting.state.lock();
-        state.outcome = Some(self.outcome.take().unwrap_or(Err(CallError::Stopped)));
-        let waker = state.waker.take();
-        drop(state);
-        self.meeting.done.notify_one();
-        if waker.is_some_and(|waker| catch_unwind(AssertUnwindSafe(|| waker.wake())).is_err()) {
-            warn!("the waker of a call panicked");
-        }
+        self.slot.fill(self.outcome.take().unwrap_or(Err(CallError::Stopped)));
     }
 }

@@ -7,9 +7,10 @@ use std::time::{Duration, Instant};
 
 use quorate_engine::{
     Access, Acknowledge, Acknowledged, BeginError, CommitError, CommitOptions, CommitPath,
-    CommitTicket, Index, Submission, TransactionId, wake_task,
+    CommitTicket, Index, Submission, TransactionId,
 };
 use quorate_forks::locks::{Condvar, Mutex};
+use quorate_forks::tasks::Slot;
 
 use crate::log_writer::StandIn;
 use crate::schema_change::SchemaChange;
@@ -34,19 +35,12 @@ pub(crate) struct Waiting {
     pub(crate) is_in_doubt: bool,
 }
 
-/// The slot for a commit's outcome.
-#[derive(Debug, Default)]
+/// Where a caller waits for its commit.
+#[derive(Debug)]
 pub(crate) struct Ticket {
-    state: Mutex<TicketState>,
-    is_there: Condvar,
-}
-
-#[derive(Debug, Default)]
-struct TicketState {
-    outcome: Option<Outcome>,
-    task: Option<Waker>,
+    outcome: Slot<Outcome>,
     /// The log writer's thread was not woken, so the first wait must use this.
-    stand_in: Option<StandIn>,
+    stand_in: Mutex<Option<StandIn>>,
 }
 
 #[derive(Debug, Default)]
@@ -213,10 +207,8 @@ impl Path {
         drop(ids);
         self.has_answered.notify_all();
         if let Some(ticket) = ticket {
-            let answered = TicketState { outcome: Some(outcome), ..TicketState::default() };
-            let before = std::mem::replace(&mut *ticket.state.lock(), answered);
-            ticket.is_there.notify_all();
-            wake_task(before.task);
+            ticket.stand_in.lock().take();
+            ticket.outcome.fill(outcome);
         }
     }
 
@@ -307,10 +299,11 @@ impl CommitPath for Path {
         submission: Submission,
         options: CommitOptions,
     ) -> Result<Arc<dyn CommitTicket>, CommitError> {
-        let (ticket, sequence) = (Arc::<Ticket>::default(), submission.id.sequence);
+        let sequence = submission.id.sequence;
         // Not here, where the transaction still holds the memory of its snapshot.
         let stand_in = self.stand_in.get().filter(|_| options.is_awaited);
-        ticket.state.lock().stand_in = stand_in.cloned();
+        let ticket =
+            Arc::new(Ticket { outcome: Slot::default(), stand_in: Mutex::new(stand_in.cloned()) });
         let mut queue = self.queue.lock();
         let refusal = loop {
             match &queue.failure {
@@ -371,7 +364,7 @@ impl CommitPath for Path {
 
 impl Ticket {
     fn set_going(&self, may_sync: bool) {
-        let stand_in = self.state.lock().stand_in.take();
+        let stand_in = self.stand_in.lock().take();
         stand_in.iter().for_each(|stand_in| stand_in.store_or_wake(may_sync));
     }
 }
@@ -379,30 +372,20 @@ impl Ticket {
 impl CommitTicket for Ticket {
     fn wait(&self) -> Outcome {
         self.set_going(true);
-        let mut state = self.state.lock();
-        loop {
-            match &state.outcome {
-                Some(outcome) => return outcome.clone(),
-                None => self.is_there.wait(&mut state),
-            }
-        }
+        self.outcome.wait()
     }
 
     fn try_wait(&self) -> Option<Outcome> {
-        self.state.lock().outcome.clone()
+        self.outcome.try_wait()
     }
 
     fn wait_for(&self, limit: Duration) -> Option<Outcome> {
         self.set_going(false); // a sync may outlast any limit
-        let mut state = self.state.lock();
-        if state.outcome.is_none() {
-            self.is_there.wait_while_for(&mut state, |state| state.outcome.is_none(), limit);
-        }
-        state.outcome.clone()
+        self.outcome.wait_for(limit)
     }
 
     fn wake_later(&self, task: Waker) {
-        let _dropped_unlocked = self.state.lock().task.replace(task);
+        self.outcome.wake_later(task);
     }
 }
 

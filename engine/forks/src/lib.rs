@@ -33,6 +33,8 @@ pub mod locks;
 mod memory;
 mod passing;
 mod sending;
+#[doc(hidden)]
+pub mod tasks;
 mod threads;
 
 use std::io;

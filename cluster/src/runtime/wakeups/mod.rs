@@ -6,7 +6,7 @@
 //! | [`loop_loan`] | one client commits again and again | waking the listener and the client |
 //! | [`linger`] | commits follow each other closely | the listener's sleep, and small windows |
 //! | [`arrivals`] | a few clients read or call together | a round trip for the first of them |
-//! | `slot::cohort` | many commits are answered together | a system call for each client |
+//! | `forks::tasks::Cohort` | many commits are answered together | a system call for each client |
 //!
 //! None of them changes a result, and the simulator runs without them. `docs/guides/scaling.md`
 //! says how the gain of each is measured. A new one has to show a gain in the same way.

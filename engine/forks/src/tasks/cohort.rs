@@ -1,7 +1,7 @@
-//! Clients whose requests the listener takes together sleep together, and one call wakes them all.
+//! Clients whose requests the event loop takes together sleep together, and one call wakes them all.
 //!
 //! Such requests are mostly answered together too. Woken one by one, each client would take the
-//! processor from the listener and give it back: two changes of thread and a system call for each.
+//! processor from the event loop and give it back: two context switches and a system call for each.
 //! A client that is woken without an answer sleeps again.
 
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -12,21 +12,21 @@ const MEMBERS_MAX: usize = 32;
 
 /// Where clients sleep. One system call wakes them all.
 #[derive(Debug, Default)]
-pub(crate) struct Cohort {
+pub struct Cohort {
     sleepers: Mutex<usize>,
     answered: Condvar,
 }
 
 /// The cohort that new requests join.
 #[derive(Debug, Default)]
-pub(crate) struct Cohorts {
+pub struct Cohorts {
     open: Option<Arc<Cohort>>,
     members: usize,
 }
 
 impl Cohort {
     /// Sleeps until `is_answered`, or for `limit`. [`Cohort::wake`] must follow each answer.
-    pub(crate) fn sleep(&self, is_answered: impl Fn() -> bool, limit: Option<Duration>) {
+    pub(super) fn sleep(&self, is_answered: impl Fn() -> bool, limit: Option<Duration>) {
         // The answer is checked under the lock, which `wake` takes after the answer is there.
         let mut sleepers = self.sleepers();
         *sleepers += 1;
@@ -43,7 +43,7 @@ impl Cohort {
         *sleepers -= 1;
     }
 
-    pub(crate) fn wake(&self) {
+    pub(super) fn wake(&self) {
         let has_sleepers = *self.sleepers() > 0;
         if has_sleepers {
             self.answered.notify_all();
@@ -57,7 +57,7 @@ impl Cohort {
 
 impl Cohorts {
     /// The cohort of a new request.
-    pub(crate) fn join(&mut self) -> Arc<Cohort> {
+    pub fn join(&mut self) -> Arc<Cohort> {
         if self.members >= MEMBERS_MAX {
             self.close();
         }
@@ -66,7 +66,7 @@ impl Cohorts {
     }
 
     /// Later requests belong to another cohort.
-    pub(crate) fn close(&mut self) {
+    pub fn close(&mut self) {
         *self = Self::default();
     }
 }
