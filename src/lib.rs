@@ -204,7 +204,8 @@ pub use quorate_cluster::{LOCK_SERVICE, LeaderLock, LockError, LockHolder, LockS
 pub use quorate_cluster::{NodePosition, NodeSchema, StatementInfo, arbiter};
 #[doc(hidden)]
 pub use quorate_engine::{
-    GapCount, Remedy, Written, classes_to_read, dictionary_digest, message, released_texts,
+    GapCount, Remedy, Written, classes_to_read, dictionary_digest, message, pause_before_retry,
+    released_texts, retry_pause,
 };
 #[doc(hidden)]
 pub use {

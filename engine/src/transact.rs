@@ -50,17 +50,34 @@ fn give_up_or_wait(attempts: u32, limit: u32, last: CommitError) -> Result<(), E
     if attempts >= limit {
         return Err(Error::Exhausted { attempts, last });
     }
-    back_off(attempts);
+    pause_before_retry(attempts);
     Ok(())
 }
 
-/// Lets others go first, for longer after each attempt. Reads no clock. Waking early does no
-/// harm.
-fn back_off(attempts: u32) {
-    if attempts <= EAGER_ATTEMPTS {
-        std::thread::yield_now();
-        return;
+/// The pause after so many lost attempts, for the retry loops of all interfaces. It is zero at
+/// first, because a loser usually wins its next attempt or has a place in line.
+pub fn retry_pause(losses: u32) -> Duration {
+    match losses.checked_sub(EAGER_ATTEMPTS + 1) {
+        None => Duration::ZERO,
+        Some(doublings) => (PAUSE_MIN * (1 << doublings.min(10))).min(PAUSE_MAX),
     }
-    let doublings = (attempts - EAGER_ATTEMPTS - 1).min(10);
-    std::thread::park_timeout((PAUSE_MIN * (1 << doublings)).min(PAUSE_MAX));
+}
+
+/// Lets others go first, for [`retry_pause`]. Reads no clock. Waking early does no harm.
+pub fn pause_before_retry(losses: u32) {
+    match retry_pause(losses) {
+        Duration::ZERO => std::thread::yield_now(),
+        pause => std::thread::park_timeout(pause),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pauses_begin_after_four_losses_and_double_up_to_five_milliseconds() {
+        let pauses_us = [0, 4, 5, 6, 11, 12, u32::MAX].map(|it| retry_pause(it).as_micros());
+        assert_eq!(pauses_us, [0, 0, 50, 100, 3200, 5000, 5000]);
+    }
 }

@@ -148,7 +148,7 @@ mod _native {
     #[pymodule_export]
     use super::values::{Handle, plain};
     #[pymodule_export]
-    use super::waiting::{PyCanceller, forked, interpreter_ends};
+    use super::waiting::{PyCanceller, forked, interpreter_ends, retry_pause};
     #[pymodule_export]
     use super::wakeups::{Bell, Bells, ReadyQueue};
     #[pymodule_export]

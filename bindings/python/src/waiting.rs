@@ -31,6 +31,12 @@ pub(crate) fn forked() -> u32 {
     Process::this().number()
 }
 
+/// The seconds to wait before the next attempt, after so many have been lost.
+#[pyfunction]
+pub(crate) fn retry_pause(losses: u64) -> f64 {
+    quorate::retry_pause(u32::try_from(losses).unwrap_or(u32::MAX)).as_secs_f64()
+}
+
 /// The process in which something was opened.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Process(u32);

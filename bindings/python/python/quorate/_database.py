@@ -6,7 +6,6 @@ import atexit
 import copy
 import logging
 import os
-import random
 import time
 import weakref
 from collections.abc import Callable, Iterable
@@ -215,7 +214,7 @@ class Database(_native.DatabaseBase):
             except ConflictError:
                 if attempt + 1 == attempts:
                     raise
-            time.sleep(random.uniform(0, min(attempt * 0.0002, 0.005)))
+            time.sleep(_native.retry_pause(losses + attempt + 1))
         raise ParameterError(f"attempts must be at least 1, not {attempts}")
 
     def sql(

@@ -25,8 +25,6 @@ const LOSSES_BEFORE_TURN: u32 = 2;
 const LOSSES_BEFORE_TURN_WITH_LINES: u32 = 4;
 /// Far more than a statement loses with a turn and a reservation.
 const LOSSES_BEFORE_SNAPSHOT: u32 = 24;
-/// The first attempts only yield to other threads, without a pause.
-const EAGER_ATTEMPTS: u32 = 4;
 /// An error in a statement's text is not held back for longer while the node catches up.
 const SCHEMA_WAIT: Duration = Duration::from_secs(2);
 
@@ -114,11 +112,7 @@ impl Session {
         if attempts.losses >= enough {
             self.take_turn(attempts)?;
         }
-        match attempts.losses.checked_sub(EAGER_ATTEMPTS + 1) {
-            None => std::thread::yield_now(),
-            // From 50 microseconds to about 6 milliseconds, which is a few commits of a cluster.
-            Some(more) => std::thread::park_timeout(Duration::from_micros(50 << more.min(7))),
-        }
+        quorate::pause_before_retry(attempts.losses);
         if self.context.interrupt.is_due() { Err(Error::interrupted()) } else { Ok(()) }
     }
 

@@ -8,7 +8,6 @@ and a start that has begun.
 from __future__ import annotations
 
 import inspect
-import random
 import threading
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable
@@ -36,9 +35,6 @@ _LONG = 0.01
 
 #: After so many conflicts a body runs again only with a place in line.
 _LOSSES_WITHOUT_PLACE = 2
-
-#: A body that has lost more often than this gets no turns from the leader, so it backs off.
-_EAGER_LOSSES = 8
 
 
 class Job(Request, ABC, Generic[T]):
@@ -166,8 +162,7 @@ class Run(Job[T]):
         return self.places.wait(self)
 
     def pause(self) -> float:
-        late = self._losses - _EAGER_LOSSES
-        return random.uniform(0, min(late * 0.0005, 0.005)) if late > 0 else 0.0
+        return _native.retry_pause(self._losses)
 
     def call_body(self, tx: Transaction) -> Any:
         """The body's result, or its coroutine."""

@@ -12,7 +12,6 @@ from __future__ import annotations
 
 import functools
 import math
-import random
 import threading
 import time
 import weakref
@@ -45,11 +44,12 @@ _HOT_MAX = 1024
 def attempts() -> Iterator[None]:
     """Yields for each attempt, with growing pauses between them."""
     yield
-    end, pause = time.monotonic() + _PATIENCE, 0.0
+    end = time.monotonic() + _PATIENCE
+    losses = 1
     while time.monotonic() < end:
         yield
-        pause = min(pause + 0.0002, 0.005)
-        time.sleep(random.uniform(0, pause))
+        losses += 1
+        time.sleep(_native.retry_pause(losses))
     raise ConflictError(
         "the shared object was not changed: this call kept conflicting with other changes for "
         f"{_PATIENCE:.0f} s. Try again"
