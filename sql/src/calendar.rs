@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::cmp::Ordering;
 
-use quorate::schema::calendar::{DAY_NS, SECOND_NS, date_text, days, time_text};
+use quorate::schema::calendar::{DAY_NS, SECOND_NS, date_text, days, plain_date_parts, time_text};
 
 const DATE_BYTES: usize = 10;
 
@@ -27,16 +27,11 @@ pub(crate) fn datetime_text(time_ns: i64) -> String {
 /// As [`date_text`] without an allocation, for the years 1 to 9999.
 #[inline]
 pub(crate) fn plain_date(days: i32) -> Option<[u8; DATE_BYTES]> {
-    // Quarters of days since 0000-03-01: the leap day is then the last of its year.
-    let quarters =
-        (-719_162..=2_932_896).contains(&days).then(|| (days + 719_468) as u32 * 4 + 3)?;
-    let (century, of_century) = (quarters / 146_097, (quarters % 146_097) | 3);
-    let (year, of_year) = (century * 100 + of_century / 1461, of_century % 1461 / 4);
-    let from_march = (5 * of_year + 2) / 153;
+    let (year, month, day) = plain_date_parts(days.into())?;
     let mut text = *b"0000-00-00";
-    put_digits(year + u32::from(from_march >= 10), &mut text[..4]);
-    put_digits((from_march + 2) % 12 + 1, &mut text[5..7]);
-    put_digits(of_year - (153 * from_march + 2) / 5 + 1, &mut text[8..]);
+    put_digits(year, &mut text[..4]);
+    put_digits(month, &mut text[5..7]);
+    put_digits(day, &mut text[8..]);
     Some(text)
 }
 

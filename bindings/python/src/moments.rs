@@ -5,11 +5,9 @@ use pyo3::exceptions::PyOverflowError;
 use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
 use pyo3::types::PyBytes;
+use quorate::schema::calendar::plain_date_parts;
 
 const DAY_US: i64 = 86_400_000_000;
-
-/// The days of the years 1 to 9999, from 1970.
-const DAYS: std::ops::RangeInclusive<i64> = -719_162..=2_932_896;
 
 /// The date so many days after the start of 1970; `OverflowError` if Python does not have it.
 pub(crate) fn date(py: Python<'_>, days: i32) -> PyResult<Bound<'_, PyAny>> {
@@ -36,15 +34,8 @@ fn classes(py: Python<'_>) -> PyResult<&[Py<PyAny>; 4]> {
 }
 
 fn date_bytes(days: i64) -> PyResult<[u8; 4]> {
-    if !DAYS.contains(&days) {
-        return Err(PyOverflowError::new_err(days));
-    }
-    // Quarters of days since March of the year 0, so that a leap day is the last of its year.
-    let quarters = 4 * (days + 719_468) as u32 + 3;
-    let in_century = (quarters % 146_097) | 3;
-    let fifths = 5 * (in_century % 1461 / 4) + 2;
-    let (month, day) = ((fifths / 153 + 2) % 12 + 1, fifths % 153 / 5 + 1);
-    let year = 100 * (quarters / 146_097) + in_century / 1461 + u32::from(month <= 2);
+    let (year, month, day) =
+        plain_date_parts(days).ok_or_else(|| PyOverflowError::new_err(days))?;
     Ok([(year >> 8) as u8, year as u8, month as u8, day as u8])
 }
 
