@@ -19,8 +19,9 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from typing import Any
 
+from .._forks import ProcessLocal
 from ..zookeeper import ZnodeStat
-from ._threads import PerProcess, Worker, log
+from ._threads import Worker, log
 
 FilePath = str | os.PathLike[str]
 
@@ -77,11 +78,12 @@ def save_dict(data: Mapping[str, Any], path: FilePath) -> bool:
 class CacheFile:
     """Writes entries in a thread of its own. The entries that gather meanwhile share one write."""
 
+    _writer = ProcessLocal(lambda: Worker("quorate-registry-cache"))
+    _writing = ProcessLocal(threading.RLock)
+    _unsaved = ProcessLocal(dict[str, Any])
+
     def __init__(self, path: FilePath) -> None:
         self._path = os.path.abspath(path)  # daemons change their directory
-        self._writer = PerProcess(lambda: Worker("quorate-registry-cache"))
-        self._writing = PerProcess(threading.RLock)
-        self._unsaved: PerProcess[dict[str, Any]] = PerProcess(dict)
         self._loaded: tuple[object, dict[str, Any]] = (None, {})
         if _place_of(self._path) != self._path:
             log.warning(
@@ -108,12 +110,12 @@ class CacheFile:
     def keep(self, path: str, entry: Mapping[str, Any]) -> None:
         """Skips an empty or missing znode: the last servers are of more use than none."""
         if entry["stat"] and (entry["children"] or entry["data"]):
-            self._unsaved.here()[path] = entry
-            self._writer.here().submit(self.flush)
+            self._unsaved[path] = entry
+            self._writer.submit(self.flush)
 
     def flush(self) -> None:
-        with self._writing.here():
-            unsaved = self._unsaved.here()
+        with self._writing:
+            unsaved = self._unsaved
             if entries := {path: unsaved.pop(path) for path in list(unsaved)}:
                 save_dict(entries, self._path)
 

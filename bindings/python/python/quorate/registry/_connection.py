@@ -20,10 +20,11 @@ from typing import Any
 from .. import zookeeper
 from .._database import Database
 from .._errors import ClosedError, Error, ForkedError, ParameterError, UsageError
+from .._forks import ProcessLocal
 from ..options import SessionTls
 from ..zookeeper import NoNodeError, Session, State, ZnodeStat
 from ._paths import lineage, normal, split_hosts
-from ._threads import Broadcast, PerProcess, Worker, log
+from ._threads import Broadcast, Worker, log
 from .exceptions import NoConnection
 
 Server = str | Sequence[str] | Database
@@ -74,6 +75,11 @@ class _Run(zookeeper.Client):
 class Connection:
     """Keeps a session open from ``start`` until ``stop``."""
 
+    repairs = ProcessLocal(lambda: Worker("quorate-registry-repairs"))
+    callbacks = ProcessLocal(lambda: Worker("quorate-registry-callbacks"))
+    _lock = ProcessLocal(threading.RLock)
+    _session_ids = ProcessLocal(lambda: deque[int](maxlen=_SESSION_IDS_MAX))
+
     def __init__(self, hosts: Server, timeout: float, tls: SessionTls | None) -> None:
         if not isinstance(timeout, int | float) or not 0.1 <= timeout <= 86_400:
             raise ParameterError(f"timeout must be from 0.1 to 86400 seconds, not {timeout!r}")
@@ -85,13 +91,9 @@ class Connection:
         if tls is not None:
             self._options["tls"] = tls
         self.timeout = timeout
-        self.repairs = PerProcess(lambda: Worker("quorate-registry-repairs"))
-        self.callbacks = PerProcess(lambda: Worker("quorate-registry-callbacks"))
-        self.states = Broadcast(False, bool, self.callbacks, _STATES_MAX)
+        self.states = Broadcast(False, bool, lambda: self.callbacks, _STATES_MAX)
         #: True once no session can ever be opened, as after the end of the database.
         self.has_ended = False
-        self._lock = PerProcess(threading.RLock)
-        self._session_ids = PerProcess(lambda: deque[int](maxlen=_SESSION_IDS_MAX))
         self._logins: list[tuple[str, str]] = []
         self._followers: dict[str, tuple[Follower, ...]] = {}
         self._pid = os.getpid()
@@ -102,7 +104,7 @@ class Connection:
     def start(self) -> None:
         """Waits up to the timeout for a session, or raises ``NoConnection`` and keeps trying."""
         self.notice_fork()
-        with self._lock.here():
+        with self._lock:
             run = self._run or self._begin_run()
             if not run.connected and run._renews:
                 run.opening_deadline = time.monotonic() + self.timeout
@@ -113,7 +115,7 @@ class Connection:
 
     def stop(self) -> None:
         """Closes the session. Followers stay for the next ``start``."""
-        with self._lock.here():
+        with self._lock:
             self._end_run()
             self.states.publish(False, is_delivered_by_caller=True)
         self.states.deliver()
@@ -153,7 +155,7 @@ class Connection:
     def notice_fork(self) -> None:
         """In a forked child, begins a session of its own and leaves the parent's alone."""
         if self._pid != os.getpid():
-            with self._lock.here():
+            with self._lock:
                 if self._pid != os.getpid():
                     was_running = self._run is not None
                     self._end_run()
@@ -163,7 +165,7 @@ class Connection:
 
     def add_auth(self, scheme: str, credential: str) -> None:
         """Proves an identity in this session and in all later ones."""
-        with self._lock.here():
+        with self._lock:
             run = self._run if self._pid == os.getpid() else None
             if run is not None:
                 run.add_auth(scheme, credential)
@@ -177,22 +179,22 @@ class Connection:
 
     def has_owned(self, stat: ZnodeStat) -> bool:
         """Whether the znode is an ephemeral of this connection's present or former session."""
-        return stat.ephemeralOwner in self._session_ids.here()
+        return stat.ephemeralOwner in self._session_ids
 
     def follow(self, follower: Follower) -> None:
-        with self._lock.here():
+        with self._lock:
             others = self._followers.get(follower.location, ())
             if follower not in others:
                 self._followers[follower.location] = (*others, follower)
 
     def unfollow(self, follower: Follower) -> None:
-        with self._lock.here():
+        with self._lock:
             known = self._followers.pop(follower.location, ())
             if others := tuple(it for it in known if it is not follower):
                 self._followers[follower.location] = others
 
     def followers(self) -> list[Follower]:
-        with self._lock.here():
+        with self._lock:
             return [follower for known in self._followers.values() for follower in known]
 
     def note_write(self, location: str) -> None:
@@ -217,10 +219,10 @@ class Connection:
         self._run = None
 
     def _begin_session(self, run: _Run, session: Session) -> None:
-        with self._lock.here():
+        with self._lock:
             if run is not self._run:
                 return
-            self._session_ids.here().append(session.id)
+            self._session_ids.append(session.id)
             for follower in self.followers():
                 follower.outdate()
             if run.session is not None:
@@ -229,7 +231,7 @@ class Connection:
                 )
 
     def _tell(self, run: _Run, state: State) -> None:
-        with self._lock.here():
+        with self._lock:
             if run is not self._run:
                 return
             self.states.publish(state == State.CONNECTED)
@@ -247,11 +249,12 @@ class Connection:
 class Follower(ABC):
     """An object that watches one znode, through all sessions of a connection."""
 
+    _lock = ProcessLocal(threading.RLock)
+
     def __init__(self, zk: Connection, path: str) -> None:
         self.location = zk.locate(path)
         self._connection = zk
         self._path = path
-        self._lock = PerProcess(threading.RLock)
         self._pause = _FIRST_PAUSE_SECONDS
         self._is_retired = False
 
@@ -267,13 +270,13 @@ class Follower(ABC):
         self.outdate()
 
     def wake(self, _event: object = None) -> None:
-        self._connection.repairs.here().submit(self.catch_up)
+        self._connection.repairs.submit(self.catch_up)
 
     def catch_up(self) -> Error | None:
         """Catches up now. After a failure, which it returns, the worker tries again."""
         try:
             session = self._connection.session()
-            with self._lock.here():
+            with self._lock:
                 if not self._is_retired:
                     self._catch_up(session)
         except NoConnection as error:
@@ -286,7 +289,7 @@ class Follower(ABC):
                     error,
                 )
             self._pause = min(2 * self._pause, _LONGEST_RETRY_PAUSE_SECONDS)
-            self._connection.repairs.here().submit(self.catch_up, self._pause)
+            self._connection.repairs.submit(self.catch_up, self._pause)
             return error
         self._pause = _FIRST_PAUSE_SECONDS
         return None
@@ -294,7 +297,7 @@ class Follower(ABC):
     def retire(self) -> None:
         """Ends the following, and leaves the znode as it is."""
         self._connection.unfollow(self)
-        with self._lock.here():
+        with self._lock:
             self._is_retired = True
 
     def _read(self, session: Session) -> tuple[bytes | None, ZnodeStat] | None:

@@ -8,6 +8,7 @@ from collections.abc import Callable, Sequence
 from typing import Any, Self
 
 from .._errors import ParameterError
+from .._forks import ProcessLocal
 from ..options import SessionTls
 from ..zookeeper import ACL, Id, Permissions, digest_id
 from ._cache import CacheFile, FilePath
@@ -15,10 +16,10 @@ from ._children import with_children_data
 from ._connection import INTERRUPTIONS, Server
 from ._interface import nd_service_registry
 from ._paths import split_hosts
-from ._threads import PerProcess, log
+from ._threads import log
 from .exceptions import NoConnection, ReadOnly
 from .funcs import Data
-from .lock import LOCK_WAIT, Claim, Lock
+from .lock import LOCK_WAIT, Claims, Lock
 from .registration import DataNode, EphemeralNode, RegistrationBase
 from .shims import ZookeeperClient
 from .watcher import Callback, Watcher
@@ -28,7 +29,15 @@ SERVER = "localhost:2181"
 TIMEOUT = 5
 
 _registries: list[KazooServiceRegistry] = []
-_registries_lock = PerProcess(threading.RLock)
+
+
+class _Guard:
+    """Holds the lock of ``_registries``, of which each process needs its own."""
+
+    lock = ProcessLocal(threading.RLock)
+
+
+_registries_guard = _Guard()
 
 
 def _identity(server: object) -> object:
@@ -58,17 +67,19 @@ class KazooServiceRegistry(nd_service_registry):
     _readonly: bool
     _username: str | None
     _place: object
-    _opening: PerProcess[threading.RLock]
+    _opening = ProcessLocal(threading.RLock)
+    _lock = ProcessLocal(threading.RLock)
+    _setting = ProcessLocal(threading.RLock)
 
     def __new__(cls, server: Any = None, *_: Any, **__: Any) -> Self:
         place = _identity(SERVER if server is None else server)
-        with _registries_lock.here():
+        with _registries_guard.lock:
             _registries[:] = [it for it in _registries if not it._has_ended()]
             for known in _registries:
                 if isinstance(known, cls) and (server is None or known._place == place):
                     return known
             made = super().__new__(cls)
-            made._place, made._opening = place, PerProcess(threading.RLock)
+            made._place = place
             _registries.append(made)
             return made
 
@@ -87,7 +98,7 @@ class KazooServiceRegistry(nd_service_registry):
         *,
         tls: SessionTls | None = None,
     ) -> None:
-        with self._opening.here():
+        with self._opening:
             if self._initialized:
                 if (readonly and not self._readonly) or username not in (None, self._username):
                     log.warning(
@@ -98,13 +109,11 @@ class KazooServiceRegistry(nd_service_registry):
                 self.stop()
             self._readonly, self._lazy = readonly, lazy
             self._username, self._password, self._given_acl = username, password, acl
-            self._lock = PerProcess(threading.RLock)
-            self._setting = PerProcess(threading.RLock)
             self._registrations: dict[str, RegistrationBase] = {}
             #: The data of the ephemeral registrations that were switched off, and not unset.
             self._resting: dict[str, Data] = {}
             self._watchers: dict[str, Watcher] = {}
-            self._claims = weakref.WeakValueDictionary[str, PerProcess[Claim]]()
+            self._claims = weakref.WeakValueDictionary[str, Claims]()
             try:
                 self._cache = CacheFile(cachefile) if cachefile else None
                 self._zk = ZookeeperClient(SERVER if server is None else server, timeout, tls=tls)
@@ -115,7 +124,7 @@ class KazooServiceRegistry(nd_service_registry):
                 self.close()
                 raise
             self._initialized = True
-            with _registries_lock.here():
+            with _registries_guard.lock:
                 if self not in _registries:  # another thread's attempt has failed meanwhile
                     _registries.append(self)
 
@@ -152,7 +161,7 @@ class KazooServiceRegistry(nd_service_registry):
 
     def close(self) -> None:
         """Stops the registry and forgets it, so that the next call creates a new one."""
-        with _registries_lock.here():
+        with _registries_guard.lock:
             if self in _registries:
                 _registries.remove(self)
         if hasattr(self, "_zk"):
@@ -177,7 +186,7 @@ class KazooServiceRegistry(nd_service_registry):
                 "readonly=True"
             )
         location = self._zk.locate(node)
-        with self._setting.here():
+        with self._setting:
             known = self._registrations.get(location)
             if location in self._resting and issubclass(type, EphemeralNode):
                 data = data or self._resting[location]
@@ -204,7 +213,7 @@ class KazooServiceRegistry(nd_service_registry):
     def unset(self, node: str, type: type[RegistrationBase] = DataNode) -> bool:
         """Deletes a znode once, and forgets its path and its data."""
         location = self._zk.locate(node)
-        with self._setting.here():
+        with self._setting:
             self._resting.pop(location, None)
             try:
                 return super().unset(node, type)
@@ -243,8 +252,8 @@ class KazooServiceRegistry(nd_service_registry):
     ) -> Lock:
         """This process's lock at a path, not acquired yet. Raises ``NoConnection``."""
         self._zk.session()
-        with self._lock.here():
-            claim = self._claims.setdefault(self._zk.locate(path), PerProcess(Claim))
+        with self._lock:
+            claim = self._claims.setdefault(self._zk.locate(path), Claims())
         return Lock(self._zk, path, name, simultaneous, wait, claim=claim)
 
     def release_lock(self, path: str) -> bool:
@@ -304,7 +313,7 @@ class KazooServiceRegistry(nd_service_registry):
     def _file(self, registration: RegistrationBase, may_rest: bool) -> None:
         """Keeps a registration only while it has work to do."""
         location = registration.location
-        with registration._lock.here():
+        with registration._lock:
             if may_rest and isinstance(registration, EphemeralNode) and not registration.state():
                 self._resting[location] = registration._data
             else:

@@ -1,7 +1,6 @@
 """Background work and callbacks that go on in a forked child.
 
-A fork copies locks as they are, and no threads. So locks and queues here exist once per process id,
-which also covers servers that fork in C without running Python's hooks.
+A fork copies locks as they are, and no threads. So each process has its own locks and queues here.
 """
 
 from __future__ import annotations
@@ -17,6 +16,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, Generic, TypeVar
 
+from .._forks import ProcessLocal
 from .._functions import finished, plain
 
 T = TypeVar("T")
@@ -26,20 +26,6 @@ log = logging.getLogger("quorate.registry")
 
 #: A worker's thread ends after this long without a task.
 _IDLE_SECONDS = 1.0
-
-
-class PerProcess(Generic[T]):
-    """A value that each process makes for itself. A parent's value is kept, never finalised."""
-
-    def __init__(self, make: Callable[[], T]) -> None:
-        self._make = make
-        self._by_pid: dict[int, T] = {}
-
-    def here(self) -> T:
-        pid = os.getpid()
-        if pid not in self._by_pid:
-            self._by_pid.setdefault(pid, self._make())
-        return self._by_pid[pid]
 
 
 class Worker:
@@ -103,14 +89,15 @@ class Broadcast(Generic[T]):
     newest ``backlog`` values. No lock is held during a callback, so it may use the registry.
     """
 
+    _lock = ProcessLocal(threading.RLock)  # a signal handler may stop the registry
+
     def __init__(
-        self, value: T, show: Callable[[T], object], worker: PerProcess[Worker], backlog: int
+        self, value: T, show: Callable[[T], object], worker: Callable[[], Worker], backlog: int
     ) -> None:
         self.value = value
         self._show = show
         self._worker = worker
         self._backlog = backlog
-        self._lock = PerProcess(threading.RLock)  # a signal handler may stop the registry
         self._subscribers: tuple[_Subscriber[T], ...] = ()
 
     def subscribe(self, callback: Callable[[Any], object]) -> None:
@@ -118,7 +105,7 @@ class Broadcast(Generic[T]):
         if not callable(callback):
             raise TypeError(f"callback must be callable, not {type(callback).__name__}")
         plain(callback, "the callback")
-        with self._lock.here():
+        with self._lock:
             if any(known.callback == callback for known in self._subscribers):
                 return
             subscriber = _Subscriber(callback, self.value, self._backlog)
@@ -130,20 +117,20 @@ class Broadcast(Generic[T]):
 
     def publish(self, value: T, *, is_delivered_by_caller: bool = False) -> None:
         """Queues a value for the callbacks, unless it is the present one."""
-        with self._lock.here():
+        with self._lock:
             if value == self.value:
                 return
             self.value = value
             for subscriber in self._subscribers:
                 subscriber.waiting.append(value)
         if self._subscribers and not is_delivered_by_caller:
-            self._worker.here().submit(self.deliver)
+            self._worker().submit(self.deliver)
 
     def deliver(self) -> None:
         """Runs the callbacks in this thread. Values that come meanwhile wait for another turn, so
         that a busy path cannot starve the others."""
         for subscriber in self._subscribers:
-            with self._lock.here():
+            with self._lock:
                 if subscriber.busy_in == os.getpid():
                     continue
                 subscriber.busy_in = os.getpid()
@@ -164,8 +151,8 @@ class Broadcast(Generic[T]):
                 log.exception("a registry callback raised an exception and remains registered")
 
     def _leave(self, subscriber: _Subscriber[T]) -> None:
-        with self._lock.here():
+        with self._lock:
             subscriber.busy_in = None
             is_behind = bool(subscriber.waiting)
         if is_behind:
-            self._worker.here().submit(self.deliver)
+            self._worker().submit(self.deliver)

@@ -8,11 +8,12 @@ import time
 from contextlib import suppress
 
 from .._errors import ParameterError
+from .._forks import ProcessLocal
 from ..recipes import Semaphore
 from ..recipes._holders import warn_of_loss
 from ..zookeeper import CancelledError, LockTimeout
 from ._connection import INTERRUPTIONS, Connection
-from ._threads import PerProcess, log
+from ._threads import log
 
 #: The seconds for which a lock is awaited by default.
 LOCK_WAIT = 300
@@ -20,7 +21,7 @@ LOCK_WAIT = 300
 _RECONNECT_SECONDS = 0.05
 
 #: Keeps each claim from ``acquire`` until ``release``, since the program may drop its ``Lock``.
-_claims_in_use: set[PerProcess[Claim]] = set()
+_claims_in_use: set[Claims] = set()
 
 
 class Claim:
@@ -36,6 +37,12 @@ class Claim:
         #: The thread that holds the lock in a ``with`` block, and how many blocks it has entered.
         self.block_thread: int | None = None
         self.block_depth = 0
+
+
+class Claims:
+    """The claims on one path. Each process sees only its own."""
+
+    own = ProcessLocal(Claim)
 
 
 class Lock:
@@ -54,7 +61,7 @@ class Lock:
         simultaneous: int = 1,
         wait: float | None = LOCK_WAIT,
         *,
-        claim: PerProcess[Claim] | None = None,
+        claim: Claims | None = None,
     ) -> None:
         if wait is not None and math.isnan(wait):
             raise ParameterError("wait must be a number of seconds, or None for no limit, not NaN")
@@ -64,7 +71,7 @@ class Lock:
         self._name = name
         self._simultaneous = simultaneous
         self._wait = math.inf if wait is None else wait
-        self._claim = claim or PerProcess(Claim)
+        self._claim = claim or Claims()
 
     def acquire(self) -> bool:
         """True once the lock is held. False after ``wait`` seconds, a ``release`` or a ``stop``."""
@@ -72,7 +79,7 @@ class Lock:
 
     def release(self) -> bool:
         """Releases the lock, and cancels this process's waits for it. False if it was not held."""
-        claim = self._claim.here()
+        claim = self._claim.own
         claim.turn = object()
         # A wait that is just beginning forgets a cancellation, so it is repeated.
         while True:
@@ -89,18 +96,18 @@ class Lock:
     def status(self) -> bool:
         """True while the registry is connected and the lock cannot have passed to another
         holder."""
-        semaphore = self._claim.here().semaphore
+        semaphore = self._claim.own.semaphore
         return semaphore is not None and semaphore.is_acquired and semaphore.client.connected
 
     @property
     def fence(self) -> tuple[str, int] | None:
         """The arguments of ``tx.tree.check_fence``, from ``acquire`` until ``release``."""
-        semaphore = self._claim.here().semaphore
+        semaphore = self._claim.own.semaphore
         return None if semaphore is None else semaphore.fence
 
     def __enter__(self) -> bool:
         """The result of ``acquire``. The block also runs if that is False."""
-        claim, deadline = self._claim.here(), time.monotonic() + self._wait
+        claim, deadline = self._claim.own, time.monotonic() + self._wait
         is_held = False
         if claim.block.acquire(timeout=_seconds_until(deadline)):
             try:
@@ -121,7 +128,7 @@ class Lock:
         return is_held
 
     def __exit__(self, kind: object = None, *_: object) -> None:
-        claim = self._claim.here()
+        claim = self._claim.own
         if claim.block_thread != threading.get_ident():
             return
         try:
@@ -135,7 +142,7 @@ class Lock:
             claim.block.release()
 
     def _acquire(self, deadline: float) -> bool:
-        claim = self._claim.here()
+        claim = self._claim.own
         turn = claim.turn
         if not claim.acquiring.acquire(timeout=_seconds_until(deadline)):
             return self.status()

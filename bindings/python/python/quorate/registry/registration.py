@@ -149,7 +149,7 @@ class RegistrationBase(Follower):
 
     def _change(self, state: bool | None, has_data: bool, data: Data, force: bool = False) -> None:
         self._zk.notice_fork()
-        with self._lock.here():
+        with self._lock:
             before = self._state, self._data, self._encoded_data
             if has_data:
                 self._encode(data)
@@ -245,7 +245,7 @@ class EphemeralNode(RegistrationBase):
 
     def _change(self, state: bool | None, has_data: bool, data: Data, force: bool = False) -> None:
         self._zk.notice_fork()
-        with self._lock.here():
+        with self._lock:
             if self._pid != os.getpid():
                 self._pid, self._is_asked = os.getpid(), False
                 self._encode(self._data)
@@ -277,7 +277,7 @@ class EphemeralNode(RegistrationBase):
             return
         is_repair = not self._is_asked and self._settled_in == session.id
         if is_repair and (delay := self._delay_of_repair()) > 0:
-            self._zk.repairs.here().submit(self.catch_up, delay)
+            self._zk.repairs.submit(self.catch_up, delay)
             return
         write()
         if is_repair:
@@ -332,7 +332,7 @@ class DataNode(RegistrationBase):
 
     def _change(self, state: bool | None, has_data: bool, data: Data, force: bool = False) -> None:
         self._zk.notice_fork()
-        with self._lock.here():
+        with self._lock:
             self._pid = os.getpid()
             super()._change(state, has_data, data, force)
             if self._state:

@@ -74,7 +74,7 @@ class Watcher(Follower):
         self._watch_children = watch_children
         self._is_active = True
         self._view = _UNKNOWN
-        self._views = Broadcast(_UNKNOWN, self._show, zk.callbacks, backlog=1)
+        self._views = Broadcast(_UNKNOWN, self._show, lambda: zk.callbacks, backlog=1)
         #: The children's values that have a watch in ``_values_session``.
         self._values: dict[str, bytes | None] = {}
         self._values_session: Session | None = None
@@ -106,7 +106,7 @@ class Watcher(Follower):
 
     def start(self) -> None:
         """Resumes the callbacks."""
-        with self._lock.here():
+        with self._lock:
             self._is_active = True
             self._views.publish(self._view)
 
@@ -140,7 +140,7 @@ class Watcher(Follower):
 
     def _assume(self, cached: Mapping[str, Any]) -> None:
         """Shows an entry of the cache file until the znode is read."""
-        with self._lock.here():
+        with self._lock:
             if not self._is_known():
                 self._take(_View.of(cached))
 
