@@ -40,7 +40,7 @@ pub(crate) struct DoctorOptions {
     pub(crate) key: KeyFile,
 }
 
-/// The JSON object; described in `docs/reference/command.md`.
+/// The JSON object, which `--help` describes.
 #[derive(Debug, Serialize)]
 struct Shown {
     verdict: &'static str,

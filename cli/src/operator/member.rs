@@ -73,7 +73,7 @@ pub(crate) enum MemberAction {
     ResetClock,
 }
 
-/// The JSON object of a change; described in `docs/reference/command.md`.
+/// The JSON object of a change, which `--help` describes.
 #[derive(Debug, Serialize)]
 struct Done {
     done: &'static str,

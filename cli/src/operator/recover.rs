@@ -42,7 +42,7 @@ pub(crate) struct RecoverOptions {
     pub(crate) reach: Reach,
 }
 
-/// The JSON object of a recovery; described in `docs/reference/command.md`.
+/// The JSON object of a recovery, which `--help` describes.
 #[derive(Debug, Serialize)]
 struct Done {
     epoch_counter: u64,

@@ -63,7 +63,7 @@ enum Failure {
     Key(String),
 }
 
-/// The object that `--json` prints; described in `docs/reference/command.md`.
+/// The object that `--json` prints, which `--help` describes.
 #[derive(Debug, Serialize)]
 struct Answer<'d> {
     can_open: bool,

@@ -280,6 +280,7 @@ fn tree(from: &Properties, tick_ms: u64) -> Result<TreeOptions, Failure> {
     let mut to = TreeOptions::default();
     to.allows_ttl = from.is_on("extendedTypesEnabled")?;
     to.enforces_quotas = from.is_on("enforceQuota")?;
+    // Sessions are checked every quarter of a tick, but within 25 to 250 ms.
     to.heartbeat = Duration::from_millis((tick_ms / 4).clamp(25, 250));
     let interval = from.number("znode.container.checkIntervalMs", 1..=INT_MAX as u64)?;
     to.collect_interval = interval.map_or(to.collect_interval, Duration::from_millis);

@@ -81,7 +81,7 @@ table! {
             .in_file(Size(MIB, TIB))
             .by_default("half of the machine's memory")
             .sets(Database(DatabaseParams::with_segment_size_bytes))
-            .help("The memory limit, such as 2GiB; records and indexes get two thirds of it")
+            .help("The memory limit, such as 2GiB; records and indexes get 65 % of it")
             .advice("Use the same [limit](../operating/memory.md) on all nodes. In Rust, \
                      `DatabaseParams` defaults to 128 MiB.");
         HISTORY_BYTES = row("history_bytes", Size(64 * KIB, 64 * TIB), ALL_BUT_WORKERS)

@@ -130,8 +130,8 @@ impl<'s> Reader<'s> {
         u64::from(index.tree.nodes()) + u64::from(index.trie.nodes())
     }
 
-    /// The ids of the records with this key, in ascending order; of an index by hash, of those that
-    /// may have it.
+    /// The ids of the records with this key, in ascending order. An index by hash also returns
+    /// those of colliding keys, in any order.
     #[inline]
     pub fn ids(&self, table: usize, position: usize, key: &[u8]) -> Ids<'s> {
         let index = self.index(table, position);
