@@ -18,14 +18,20 @@ from quorate.testing import LocalCluster
 PAGES = Path(__file__).parents[3] / "docs"
 
 
-def programs_of(page: str) -> list[str]:
-    blocks = re.findall(r"```python\n(.*?)```", (PAGES / page).read_text(), re.DOTALL)
+def text_of(page: str, heading: str) -> str:
+    """The page's section with this heading, or the whole page if the heading is empty."""
+    text = (PAGES / page).read_text()
+    return text.split(f"\n## {heading}\n")[1].partition("\n## ")[0] if heading else text
+
+
+def programs_of(page: str, heading: str = "") -> list[str]:
+    blocks = re.findall(r"```python\n(.*?)```", text_of(page, heading), re.DOTALL)
     return [dedent(block) for block in blocks]  # those of numbered steps are indented
 
 
-def statements_of(page: str) -> list[str]:
+def statements_of(page: str, heading: str = "") -> list[str]:
     """The SQL of the page's terminal session that prepares the data for its programs."""
-    return re.findall(r'\$ quorate query .*"((?:CREATE|INSERT) .*)"', (PAGES / page).read_text())
+    return re.findall(r'\$ quorate query .*"((?:CREATE|INSERT) .*)"', text_of(page, heading))
 
 
 def run(page: str, leave_out: str) -> int:
@@ -129,9 +135,9 @@ def test_the_programs_about_guests_use_a_running_cluster(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     monkeypatch.chdir(tmp_path)
-    program = "\n".join(programs_of("guides/guests.md"))
+    program = "\n".join(programs_of("guides/workers.md", "Guests"))
     with LocalCluster(1, "declare database shop;", coordination=True) as cluster:
-        for statement in statements_of("guides/guests.md"):
+        for statement in statements_of("guides/workers.md", "Guests"):
             cluster[0].sql(statement)
         status = cluster[0].status()
         assert status
@@ -145,8 +151,8 @@ def test_the_web_application_about_workers_attaches_to_the_owner_of_its_page(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     monkeypatch.chdir(tmp_path)
-    worker, owner = programs_of("guides/workers.md")
-    _, insert = statements_of("guides/workers.md")
+    worker, owner = programs_of("guides/workers.md", "Workers")
+    _, insert = statements_of("guides/workers.md", "Workers")
     answers: list[bytes] = []
 
     def request_twice() -> None:
