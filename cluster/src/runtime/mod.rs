@@ -11,6 +11,9 @@
 //! wait for them. For the same reason a follower's acknowledgement may leave before it applies.
 //! The loop decides nothing; it reads the clock for the replica, which has none.
 //!
+//! One thread does the networking, ordering and applying. Separate threads would still be limited
+//! by ordering, which is the largest part.
+//!
 //! The thread that runs the loop owns the [`Runtime`]. When the runtime goes, because the loop
 //! returned or panicked or the database was dropped, its sockets close and every call that waits is
 //! answered. While the loop waits for sockets, a client can do a part of an iteration; see

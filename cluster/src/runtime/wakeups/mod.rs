@@ -8,8 +8,10 @@
 //! | [`arrivals`] | a few clients read or call together | a round trip for the first of them |
 //! | `forks::tasks::Cohort` | many commits are answered together | a system call for each client |
 //!
-//! None of them changes a result, and the simulator runs without them. `docs/guides/scaling.md`
-//! says how the gain of each is measured. A new one has to show a gain in the same way.
+//! None of them changes a result, and the simulator runs without them. Each raises the throughput
+//! of its workload even with all the others enabled. To measure that gain, disable one, and compare
+//! many short, alternating runs of `cargo xtask bench cluster --only quorate`, or of
+//! `bench engine workers` for the polling of workers. A new one has to show a gain in the same way.
 
 pub(super) mod arrivals;
 pub(super) mod idle;
