@@ -59,6 +59,7 @@ mod table;
 mod text_types;
 mod tickets;
 mod transaction;
+mod unshared;
 mod values;
 mod waiting;
 mod wakeups;
@@ -145,6 +146,8 @@ mod _native {
     use super::tickets::Ticket;
     #[pymodule_export]
     use super::transaction::{Committed, Transaction};
+    #[pymodule_export]
+    use super::unshared::Unshared;
     #[pymodule_export]
     use super::values::{Handle, plain};
     #[pymodule_export]

@@ -153,12 +153,16 @@ def test_wrong_flags_get_advice(
     assert advice in capsys.readouterr().err
 
 
-def test_a_forked_child_does_not_hold_its_dead_parents_port(processes: Processes) -> None:
+@pytest.mark.parametrize("fork", ["os.fork", "ctypes.PyDLL(None).fork"])
+def test_a_forked_child_does_not_hold_its_dead_parents_port(
+    processes: Processes, fork: str
+) -> None:
     program = f"""
-import os, sys, quorate.naming
+import ctypes, os, sys, time, quorate.naming
 db = quorate.open("site", {SCHEMA!r}, coordination=True)
 server = quorate.naming.serve(db, "127.0.0.7", 0)
-if not os.fork():
+time.sleep(0.5)  # a fork in C must not meet a thread that waits for the interpreter
+if not {fork}():
     server.close()
     print(server.port, flush=True)
     sys.stdin.read()

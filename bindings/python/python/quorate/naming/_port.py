@@ -12,13 +12,12 @@ import ssl
 import stat
 import threading
 import time
-import weakref
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
-from .. import _forks
 from .._errors import ParameterError
+from .._native import Unshared
 from .._sending import block_sigpipe, send_all
 from ._calls import HANDSHAKE_SECONDS, Protocol
 from ._errors import FrameError
@@ -31,16 +30,18 @@ MAX_CONNECTIONS = 400
 #: A flood of bad connections must not flood the log.
 _COMPLAINT_SECONDS = 1.0
 
-_sockets: weakref.WeakSet[socket.socket] = weakref.WeakSet()
+#: A forked child's copy of a socket would keep clients waiting after the parent has died.
+_unshared: dict[socket.socket, Unshared] = {}
 
 
-def _close_in_child() -> None:
-    """A child's copy of a socket would keep clients waiting after the parent has died."""
-    for sock in list(_sockets):
-        sock.close()
+def _keep_from_children(sock: socket.socket) -> None:
+    """The socket must then be closed by ``_close``."""
+    _unshared[sock] = Unshared(sock.fileno())
 
 
-_forks.on_fork(_close_in_child)
+def _close(sock: socket.socket) -> None:
+    _unshared.pop(sock).release()
+    sock.close()
 
 
 def bind(host: str, port: int, kind: socket.SocketKind) -> socket.socket:
@@ -88,13 +89,12 @@ class Loop:
     """A thread that calls ``ready`` whenever a socket can be read. It owns the socket."""
 
     def __init__(self, sock: socket.socket, ready: Callable[[], None]) -> None:
-        _forks.notice()
         sock.setblocking(False)
-        _sockets.add(sock)
         self._sock, self._ready = sock, ready
         self._wakeup_reader, self._wakeup_writer = socket.socketpair()
         self._thread = threading.Thread(target=self._run, name="quorate-pyro-port", daemon=True)
         self._thread.start()
+        _keep_from_children(sock)
 
     def _run(self) -> None:
         with selectors.PollSelector() as selector:
@@ -111,8 +111,9 @@ class Loop:
         """Ends the thread and closes the socket."""
         send_all(self._wakeup_writer, b".")
         self._thread.join()
-        for sock in (self._sock, self._wakeup_reader, self._wakeup_writer):
-            sock.close()
+        _close(self._sock)
+        self._wakeup_reader.close()
+        self._wakeup_writer.close()
 
 
 class Port:
@@ -193,7 +194,7 @@ class Port:
             )
             sock.close()
             return
-        _sockets.add(sock)
+        _keep_from_children(sock)
         thread = threading.Thread(target=self._serve, args=(sock, peer), daemon=True)
         thread.name = "quorate-pyro-client"
         try:
@@ -225,7 +226,7 @@ class Port:
     def _drop(self, sock: socket.socket) -> None:
         with self._lock:
             del self._clients[sock]
-            sock.close()
+            _close(sock)
 
     def _complain(self, peer: str, reason: str) -> None:
         if time.monotonic() - self._complained >= _COMPLAINT_SECONDS:
