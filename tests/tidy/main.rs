@@ -1,5 +1,6 @@
 //! The house rules that a machine can hold: layering, the files with unsafe code, leftovers, lock
-//! files, documented commands, paths and errors, matches on the text of messages.
+//! files, documented commands, paths and errors, matches on the text of messages, the manual's
+//! length, statements that assign several things.
 //!
 //! These checks read the tree as text and report places. They never compile or run the product, and
 //! never repeat a lint of clippy or rustc.
@@ -9,11 +10,13 @@
 //! hard part is telling code from comments and literals; [`source`] does that once for all checks.
 #![allow(missing_docs, reason = "a test crate has no readers of its documentation")]
 
+mod assignments;
 mod banned;
 mod commands;
 mod errors;
 mod files;
 mod layering;
+mod length;
 mod locks;
 mod manifest;
 mod matching;
@@ -57,6 +60,7 @@ fn check(tree: &Tree) -> Vec<Finding> {
     findings.extend(locks::check(tree));
     findings.extend(commands::check(tree));
     findings.extend(pages::check(tree));
+    findings.extend(length::check(tree));
     findings.extend(targets::check(tree));
     let mut sources = Vec::new();
     let test_files = files::declared_as_tests(tree);
@@ -78,6 +82,7 @@ fn check(tree: &Tree) -> Vec<Finding> {
         }
     }
     findings.extend(errors::check(tree, &sources));
+    findings.extend(assignments::check(tree, &sources));
     findings.extend(modules::check(&sources));
     findings.extend(matching::check(&sources));
     findings.sort();
