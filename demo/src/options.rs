@@ -73,9 +73,9 @@ Run a demo cluster on this machine.
 Starts the nodes as processes on the loopback interface. Each node loads its share of 28 298 \
 airports into one replicated database. During the load, the leader is killed with SIGKILL, and it \
 is restarted once the other nodes commit again. Then all nodes update and delete airports, \
-increment the same counters and move money between the same accounts. Finally, each node's records \
-and indexes are compared with the acknowledged writes. The demo writes no files, except that --stay \
-stores the user's secret in ~/.quorate.";
+increment the same counters and move money between the same accounts. Finally, each node's \
+records and indexes are compared with the acknowledged writes. The demo writes no files, except \
+that --stay stores the user's secret in ~/.quorate.";
 
 const HELP: &str = "Each option can also be set by the environment variable shown next to it.";
 

@@ -246,7 +246,8 @@ def test_networks_places_and_elements_of_exdb(con: exdb.Connection) -> None:
 def test_the_sample_finds_the_nearest_airports(capsys: pytest.CaptureFixture[str]) -> None:
     root, rng = Path(__file__).parents[3], random.Random(4)
     sample = runpy.run_path(str(root / "bindings/python/samples/nearest_airports.py"))
-    data, distance = root / "demo/data/airports.csv", sample["distance"]
+    data = root / "demo/data/airports.csv"
+    distance = sample["distance"]
     sample["main"](data, "vie")
     assert capsys.readouterr().out.startswith("    0.0 km  LOWW")
     with pytest.raises(SystemExit, match="with a point"):

@@ -1,4 +1,4 @@
-//! Clients whose requests the event loop takes together sleep together, and one call wakes them all.
+//! Clients whose requests the event loop takes together sleep together, and are woken at once.
 //!
 //! Such requests are mostly answered together too. Woken one by one, each client would take the
 //! processor from the event loop and give it back: two context switches and a system call for each.

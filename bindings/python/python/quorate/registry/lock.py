@@ -107,7 +107,8 @@ class Lock:
 
     def __enter__(self) -> bool:
         """The result of ``acquire``. The block also runs if that is False."""
-        claim, deadline = self._claim.own, time.monotonic() + self._wait
+        claim = self._claim.own
+        deadline = time.monotonic() + self._wait
         is_held = False
         if claim.block.acquire(timeout=_seconds_until(deadline)):
             try:
