@@ -114,6 +114,10 @@ impl Membership {
     /// wait for each of them; a newcomer that comes back asks again. A newcomer is kept as long as
     /// its image transfer could resume, since outside the configuration it would have to start
     /// over.
+    ///
+    /// The failed node of a pair counts as a newcomer too, so it stays a member for 10 s by
+    /// default. A survivor that restarts with a torn write from that time waits for it, because it
+    /// may have that write.
     fn lost_newcomers(&mut self, view: &View<'_>, current: &[ConfigMember]) -> Vec<Identity> {
         let View { node, core, .. } = *view;
         debug_assert!(view.is_leading(), "a {:?} gives up newcomers", core.role());
