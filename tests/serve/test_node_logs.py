@@ -2,6 +2,7 @@
 
 import random
 import re
+import signal
 
 import pytest
 
@@ -49,6 +50,26 @@ def test_each_index_gives_the_rows_of_its_time(site: Site, key: tuple[str, ...])
                 "backup", "restore", "full", "rest", "--into", f"at-{index}", "--to", index
             )
             assert rows(site, "--db", f"at-{index}") == expected
+
+
+def test_commits_from_just_before_a_crash_are_listed_and_can_be_saved(site: Site) -> None:
+    nodes = site.cluster()
+    site.quorate("query", "CREATE TABLE t (x INTEGER)", "INSERT INTO t VALUES (1), (2)")
+    for node in nodes:
+        node.signal(signal.SIGSTOP)
+    for node in nodes:
+        node.kill()
+    del site.environment["QUORATE_NODE"]
+
+    holders = 0
+    for node in nodes:
+        listed = site.attempt("backup", "inspect", node.folder)
+        assert ("(unconfirmed)" in listed.stdout) == ("are unconfirmed" in listed.stderr)
+        for index in re.findall(r"(\d+): inserted 2 in t", listed.stdout):
+            site.quorate("backup", "save", node.folder, f"saved-{holders}", "--to", index)
+            assert rows(site, "--db", f"saved-{holders}") == ["1", "2"]
+            holders += 1
+    assert holders >= 2, "a majority has each acknowledged commit"
 
 
 def test_what_the_log_cannot_give_is_refused(site: Site) -> None:

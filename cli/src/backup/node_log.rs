@@ -14,11 +14,19 @@ pub(super) fn list(folder: &Path, key: Option<&Key>, params: DatabaseParams) -> 
     let log = NodeLog::open(folder, params, key).map_err(advised)?;
     let first = log.first();
     let mut last = first;
-    let listed = log.list(|index, commit| {
+    let mut unconfirmed = None;
+    let listed = log.list(|index, commit, is_confirmed| {
         last = index;
-        output::try_line(&format!("{index}: {}", described(&commit)))
+        if !is_confirmed {
+            unconfirmed.get_or_insert(index);
+        }
+        let mark = if is_confirmed { "" } else { " (unconfirmed)" };
+        output::try_line(&format!("{index}: {}{mark}", described(&commit)))
     });
     listed.map_err(advised)?;
+    if let Some(index) = unconfirmed {
+        warn_of_unconfirmed(index, "To include them in a backup, pass the last index to --to");
+    }
     Ok(format!("this log can be saved up to any log index from {first} to {last}"))
 }
 
@@ -30,13 +38,27 @@ pub(super) fn save(
 ) -> Done {
     let log = log.map_err(advised)?;
     let mut to = NewFile::create(file).map_err(|error| at(file, &error))?;
-    let info = log.save(since, last, &mut to).map_err(|error| match error {
+    let (info, unconfirmed) = log.save(since, last, &mut to).map_err(|error| match error {
         NodeLogError::TooOld { wanted, .. } if Some(wanted) != last => without_since(&error),
         NodeLogError::SchemaChange(_) => without_since(&error),
         _ => advised(error),
     })?;
     to.keep().map_err(|error| at(file, &error))?;
+    match (unconfirmed, last) {
+        (Some(index), None) => warn_of_unconfirmed(index, "Pass --to INDEX to include them"),
+        (Some(index), Some(last)) if index <= last => {
+            warn_of_unconfirmed(index, "The backup includes them");
+        }
+        _ => {}
+    }
     Ok(super::told(&info))
+}
+
+fn warn_of_unconfirmed(first: Index, next: &str) {
+    output::note(&format!(
+        "warning: the commits from log index {first} on are unconfirmed. The node stopped before \
+         it recorded whether a quorum has them, so they may have succeeded or failed. {next}"
+    ));
 }
 
 fn without_since(error: &NodeLogError) -> Box<dyn Error> {

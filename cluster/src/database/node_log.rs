@@ -1,5 +1,8 @@
 //! The commits in the log of a stopped node, for undoing a wrong one: listed, or saved up to a log
-//! index. Only commits that the node knew to be final count. Nothing in its directory is changed.
+//! index. Nothing in its directory is changed.
+//!
+//! The end of a log can be *unconfirmed*: the node had stored it, but had not recorded that a quorum
+//! has it. After a crash that end holds acknowledged commits, so it is never left out in silence.
 
 use std::io::Write;
 use std::path::Path;
@@ -59,13 +62,13 @@ pub enum NodeLogError {
     },
     /// The node has not got that far.
     #[error(
-        "no backup was written: this node knows of commits only up to log index {last}, not \
+        "no backup was written: this node has commits only up to log index {last}, not \
          {wanted}. Check the index, or use another node's data directory"
     )]
     Ahead {
         /// The log index that was asked for.
         wanted: Index,
-        /// The newest commit that it knows of.
+        /// The newest commit that it has.
         last: Index,
     },
     /// The increment would end before it begins.
@@ -109,28 +112,33 @@ impl NodeLog {
         self.database.applier().applied()
     }
 
-    /// Shows the commits in order, while `show` returns true.
-    pub fn list(mut self, mut show: impl FnMut(Index, Commit) -> bool) -> Result<(), NodeLogError> {
+    /// Shows the commits in order, each with whether it is confirmed, while `show` returns true.
+    pub fn list(
+        mut self,
+        mut show: impl FnMut(Index, Commit, bool) -> bool,
+    ) -> Result<(), NodeLogError> {
         let applier = self.database.applier();
-        self.replay(|index, logged| match logged {
+        self.replay(|index, logged, is_confirmed| match logged {
             Logged::Transaction(bytes) | Logged::Calls(bytes) => {
                 // The applier reports a write set that cannot be decoded.
                 let writes = writes_of(bytes, applier.dictionary()).unwrap_or_default();
-                writes.is_empty() || show(index, Commit::Writes(writes))
+                writes.is_empty() || show(index, Commit::Writes(writes), is_confirmed)
             }
-            Logged::SchemaChange => show(index, Commit::SchemaChange),
+            Logged::SchemaChange => show(index, Commit::SchemaChange, is_confirmed),
             Logged::Other => true,
         })
     }
 
-    /// Writes a backup that ends with the log index `last`, or else with the newest commit. With
-    /// `since` it is an increment. It is encrypted if the data directory is.
+    /// Writes a backup that ends with the log index `last`, or else with the newest confirmed
+    /// commit. With `since` it is an increment. It is encrypted if the data directory is.
+    ///
+    /// Also returns the first unconfirmed log index that it met, which only `last` can include.
     pub fn save(
         mut self,
         since: Option<Index>,
         last: Option<Index>,
         to: impl Write,
-    ) -> Result<BackupInfo, NodeLogError> {
+    ) -> Result<(BackupInfo, Option<Index>), NodeLogError> {
         let first = self.first();
         let first_entry = self.stored.last;
         if let Some(wanted) = since.into_iter().chain(last).find(|wanted| *wanted < first) {
@@ -142,11 +150,15 @@ impl NodeLog {
         let applier = self.database.applier();
         let mut base_hash = None;
         let mut change = None;
-        self.replay(|index, logged| {
+        let mut unconfirmed = None;
+        self.replay(|index, logged, is_confirmed| {
             if since.is_some_and(|since| index == since.next()) {
                 base_hash = Some(applier.state_hash());
             }
-            let is_wanted = last.is_none_or(|last| index <= last);
+            if !is_confirmed && !matches!(logged, Logged::Other) {
+                unconfirmed.get_or_insert(index);
+            }
+            let is_wanted = last.map_or(is_confirmed, |last| index <= last);
             let is_included = is_wanted && since.is_some_and(|since| index > since);
             if is_included && matches!(logged, Logged::SchemaChange) {
                 change = Some(index);
@@ -165,21 +177,23 @@ impl NodeLog {
             Some(since) => self.write_increment(first_entry, since, base_hash, to),
             None => quorate_durable::backup(&self.database, None, to),
         });
-        Ok(written?)
+        Ok((written?, unconfirmed))
     }
 
-    /// Applies the committed log indexes, while `goes_on` returns true for the next.
+    /// Applies the log indexes while `goes_on` returns true for the next. That also learns whether
+    /// the index is confirmed.
     fn replay(
         &mut self,
-        mut goes_on: impl FnMut(Index, Logged<'_>) -> bool,
+        mut goes_on: impl FnMut(Index, Logged<'_>, bool) -> bool,
     ) -> Result<(), NodeLogError> {
         let applier = self.database.applier();
         let mut has_ended = false;
-        for entry in self.storage.committed_after(self.stored.last) {
+        for entry in self.storage.entries_after(self.stored.last) {
             let entry = entry?;
+            let is_confirmed = entry.index <= self.storage.known_commit();
             let applied =
                 self.stored.advance_until(&entry, &applier, &self.dictionary, |at, it| {
-                    has_ended = !goes_on(at, it);
+                    has_ended = !goes_on(at, it, is_confirmed);
                     !has_ended
                 });
             applied.map_err(|error| DurableError::of_entry(entry.index.0, error))?;
@@ -200,7 +214,7 @@ impl NodeLog {
     ) -> Result<BackupInfo, BackupError> {
         let last = self.database.visible_index();
         let mut increment = Increment::begin(&self.database, since, base_hash, to)?;
-        for entry in self.storage.committed_after(first_entry) {
+        for entry in self.storage.entries_after(first_entry) {
             let entry = entry.map_err(std::io::Error::other)?;
             let all = Logged::all_of(&entry).map_err(std::io::Error::other)?;
             for (index, logged) in all.into_iter().filter(|(at, _)| since < *at && *at <= last) {

@@ -1,5 +1,4 @@
-//! The past of a stopped node: its older checkpoint, and the committed entries after that. Must
-//! never write.
+//! The past of a stopped node: its older checkpoint, and the entries after that. Must never write.
 
 use quorate_consensus::{Entry, EntryIndex, Term};
 use quorate_durable::DurableError;
@@ -40,8 +39,14 @@ impl Storage {
         label.generation == self.life.generation && (has_next || is_newest)
     }
 
-    /// The entries after `last` that the node knew to be committed.
-    pub fn committed_after(
+    /// The last entry that the node had recorded as committed. It records that some time later, so
+    /// after a crash further entries may have been acknowledged.
+    pub fn known_commit(&self) -> EntryIndex {
+        self.life.commit
+    }
+
+    /// The entries after `last`, committed or not.
+    pub fn entries_after(
         &self,
         last: EntryIndex,
     ) -> impl Iterator<Item = Result<Entry, DurableError>> {
@@ -51,7 +56,7 @@ impl Storage {
                 Ok(read) => read,
                 Err(error) => return Some(Err(error.into())),
             };
-            if index != next.0 || next > self.life.commit {
+            if index != next.0 {
                 return None;
             }
             next = next.next();
