@@ -110,7 +110,8 @@ impl MemberListWriter {
             };
             warn!(
                 "the cluster's member list differs from the settings, so with an empty data \
-                 directory this node {risk}. Set nodes = {nodes:?}"
+                 directory this node {risk}. If the settings are right, as after a move, \
+                 record each address with `quorate member address`. Otherwise set nodes = {nodes:?}"
             );
         }
     }
