@@ -13,7 +13,7 @@ use quorate::{Access, Database, Isolation};
 use rusqlite::Connection;
 use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
 
-use crate::context::functions::add_stored_function;
+use crate::context::functions::add_conversions;
 use crate::context::{Context, Open};
 use crate::decimal::Mode;
 use crate::error::engine;
@@ -71,7 +71,7 @@ impl FileSession {
         // A column of the file may have any collation, and hold any value.
         context.has_collate.set(true);
         context.has_numeric_text.set(true);
-        add_stored_function(&connection, &context).map_err(internal)?;
+        add_conversions(&connection, &context).map_err(internal)?;
         let view_reads = Reads::default();
         Ok(FileSession {
             modules: configure(

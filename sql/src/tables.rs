@@ -285,6 +285,13 @@ impl Tables {
 
 /// The SQL function `(value, table, column)` for [`stored`]. It passes other values on.
 pub(crate) const STORED: &str = "quorate_stored";
+/// The SQL function `(value)` for [`truth`]. It passes other values on.
+pub(crate) const TRUTH: &str = "quorate_truth";
+
+/// The number that a word such as `true` or `no` stands for. Digits are no word.
+pub(crate) fn truth(text: &str) -> Option<i64> {
+    boolean_word(text).filter(|_| text.starts_with(char::is_alphabetic)).map(i64::from)
+}
 
 /// What a query would return after `value` was written to the column; none if a write refuses it.
 pub(crate) fn stored(

@@ -9,7 +9,7 @@ use rusqlite::types::{ToSqlOutput, Value, ValueRef};
 
 use super::Context;
 use crate::SqlValue;
-use crate::tables::{STORED, stored};
+use crate::tables::{STORED, TRUTH, stored, truth};
 
 /// The context, for an SQL function, which rusqlite wants to be `Send`.
 struct Owned(Rc<Context>);
@@ -44,12 +44,17 @@ impl Owned {
     }
 }
 
-pub(crate) fn add_stored_function(
+pub(crate) fn add_conversions(
     connection: &Connection,
     context: &Rc<Context>,
 ) -> rusqlite::Result<()> {
-    let (owned, pure) = (Owned(Rc::clone(context)), FunctionFlags::SQLITE_DETERMINISTIC);
-    connection.create_scalar_function(STORED, 3, pure | FunctionFlags::SQLITE_UTF8, move |call| {
+    let owned = Owned(Rc::clone(context));
+    let flags = FunctionFlags::SQLITE_DETERMINISTIC | FunctionFlags::SQLITE_UTF8;
+    connection.create_scalar_function(TRUTH, 1, flags, |call| {
+        let number = call.get_raw(0).as_str().ok().and_then(truth);
+        Ok(number.map_or(ToSqlOutput::Arg(0), ToSqlOutput::from))
+    })?;
+    connection.create_scalar_function(STORED, 3, flags, move |call| {
         Ok(owned.stored(call).map_or(ToSqlOutput::Arg(0), ToSqlOutput::Owned))
     })
 }
@@ -60,7 +65,7 @@ pub(crate) fn add_session_functions(
     connection: &Connection,
     context: &Rc<Context>,
 ) -> rusqlite::Result<()> {
-    add_stored_function(connection, context)?;
+    add_conversions(connection, context)?;
     crate::packed::add_function(connection)?;
     let (owned, flags) = (Owned(Rc::clone(context)), FunctionFlags::SQLITE_UTF8);
     connection

@@ -4,6 +4,7 @@ use quorate::schema::Type;
 
 use super::expressions::{Expression, Form};
 use super::parameters::compared_with;
+use super::truths::is_boolean;
 use super::types::mixture;
 use super::{Ty, Typer};
 use crate::SqlValue;
@@ -235,6 +236,7 @@ impl Typer<'_, '_> {
             }
             return rights.iter().for_each(|it| self.make_decimal(it));
         }
+        self.is_textual = self.may_compare_as_text(left, rights);
         // The left side can have only one form.
         let right = first.in_place(mixture(rights.iter().map(|it| &it.ty)));
         let mixed = [left, &right].into_iter().find(|it| matches!(it.ty, Ty::Mixed(_)));
@@ -255,6 +257,7 @@ impl Typer<'_, '_> {
                 self.convert_for(&right, [left]);
             }
         }
+        self.is_textual = false;
     }
 
     /// Converts `value` for a choice among values of `typed` and others. If it has the affinity of
@@ -287,6 +290,9 @@ impl Typer<'_, '_> {
 
     /// A literal stays one if it can, because the planner looks at its value.
     fn convert(&mut self, ty: &Ty, value: &Expression) {
+        if self.is_textual && is_boolean(ty) {
+            return self.convert_word(value);
+        }
         if let (Ty::Column(table, at), Some(given)) = (ty, self.literal(value)) {
             match stored(table, &table.columns[*at], &given).filter(|it| *it != given) {
                 None => return,

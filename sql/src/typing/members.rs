@@ -6,6 +6,7 @@ use super::comparisons::{conversion, needs_conversion};
 use super::expressions::{Expression, Form};
 use super::parameters::compared_with;
 use super::scopes::Relation;
+use super::truths::{is_boolean, word_conversion};
 use super::{Compared, Ty, Typer};
 use crate::Error;
 use crate::casefold::CASEFOLD;
@@ -32,6 +33,7 @@ impl Typer<'_, '_> {
                 {
                     *item = row.remove(0);
                 }
+                self.note(item.id).is_listed = matches!(members, Members::List(_));
             }
             self.compare_with_list(left, &items, is_negated, right);
             self.list_spellings(left, &items, matches!(members, Members::List(_)));
@@ -71,7 +73,8 @@ impl Typer<'_, '_> {
     ) {
         let edits = self.edits.len();
         self.compare(left, items);
-        if !(left.is_column() && matches!(left.ty, Ty::Unknown) && items.len() > 1) {
+        let needs_affinity = items.len() > 1 || items.iter().any(|it| is_boolean(&it.ty));
+        if !(left.is_column() && matches!(left.ty, Ty::Unknown) && needs_affinity) {
             return;
         }
         let typed: Vec<_> = items.iter().filter(|it| needs_conversion(it, left)).collect();
@@ -86,7 +89,10 @@ impl Typer<'_, '_> {
         self.edits.truncate(edits);
         let (not, join) = if is_negated { ("NOT", "AND") } else { ("", "OR") };
         let mut before = "(".to_owned();
-        for (item, (open, close)) in typed.iter().filter_map(|it| Some((it, conversion(&it.ty)?))) {
+        // The list itself finds the digits that SQLite takes for a boolean.
+        let around =
+            |ty| if is_boolean(ty) { Some(word_conversion(false)) } else { conversion(ty) };
+        for (item, (open, close)) in typed.iter().filter_map(|it| Some((it, around(&it.ty)?))) {
             let [left, item] = [left, item].map(|it| self.tree.text(it.span));
             before += &format!("{open}{left}{close} {not} IN ({item}) {join} ");
         }
@@ -136,6 +142,7 @@ impl Typer<'_, '_> {
         let mut columns = Vec::new();
         let mut is_converted = false;
         for (at, (left, field)) in lefts.iter().zip(result.all()).enumerate() {
+            let is_text = field.has_text_affinity && matches!(field.ty.plain(), Ty::Text);
             // It stands behind the left side, whose collation therefore counts first.
             let right = Expression { span: Span::of(left.span.to), ..left.in_place(field.ty) };
             let around = if left.ty.is_decimal() || right.ty.is_decimal() {
@@ -147,13 +154,19 @@ impl Typer<'_, '_> {
             } else {
                 let mixed = [left, &right].into_iter().find(|it| matches!(it.ty, Ty::Mixed(_)));
                 let mixed = mixed.map(|it| it.in_place(it.ty.unmixed().clone()));
+                self.is_textual =
+                    self.has_text_affinity(left) || is_text && !self.is_boolean_column(left);
                 match &mixed {
                     Some(typed) => self.convert_keeping_affinity(typed, left),
                     None => self.convert_for(&right, [left]),
                 }
                 let typed = mixed.as_ref().unwrap_or(left);
                 self.doubt(&typed.ty, &right);
-                conversion(&typed.ty).filter(|_| needs_conversion(typed, &right))
+                let around = match std::mem::take(&mut self.is_textual) && is_boolean(&typed.ty) {
+                    true => Some(word_conversion(is_text)),
+                    false => conversion(&typed.ty),
+                };
+                around.filter(|_| needs_conversion(typed, &right))
             };
             is_converted |= around.is_some();
             let (before, after) = around.unwrap_or_default();

@@ -26,6 +26,7 @@ mod members;
 mod parameters;
 mod queries;
 mod scopes;
+mod truths;
 mod types;
 mod writes;
 
@@ -95,6 +96,8 @@ struct Note {
     is_read_by_alias: bool,
     /// SQLite makes text of a number that is compared with it, as for a column of text.
     has_text_affinity: bool,
+    /// It is an item of the list behind `IN`, where SQLite ignores its affinity.
+    is_listed: bool,
     /// It is a term of a write's `WHERE`, with only `AND` and `OR` around it.
     selects_rows: bool,
 }
@@ -178,6 +181,8 @@ struct Typer<'t, 'a> {
     is_risky: bool,
     /// Likewise, whether it limits a range.
     is_bound: bool,
+    /// Likewise, whether SQLite may compare a boolean in it as text: see `truths`.
+    is_textual: bool,
     may_negate: bool,
     warnings: Vec<String>,
     refusal: Option<Error>,
@@ -263,6 +268,7 @@ impl<'t, 'a> Typer<'t, 'a> {
             has_union: false,
             has_mixed_decimals: false,
             is_bound: false,
+            is_textual: false,
             has_decimals: false,
             is_risky,
             may_negate: is_risky && doubts::may_negate(&tree.tokens),

@@ -102,6 +102,68 @@ fn each_spelling_finds_what_sqlite_finds_for_the_stored_form() {
     }
 }
 
+#[test]
+fn digits_in_a_column_equal_a_boolean_only_where_they_do_in_sqlite() {
+    let mut ours = session("");
+    let mut theirs = rusqlite::Connection::open_in_memory().unwrap();
+    for statement in [
+        "CREATE TABLE t (id INTEGER PRIMARY KEY, s TEXT, b BOOLEAN)",
+        "INSERT INTO t (s, b) SELECT s.column1, b.column1 FROM (VALUES (1), (0), (NULL)) b,
+         (VALUES ('1'), ('01'), ('1.0'), (' 1'), ('0'), ('00'), ('2'), ('x'), (NULL)) s",
+        "CREATE TEMP TABLE x (id INTEGER, typed TEXT, untyped)",
+        "INSERT INTO x SELECT id, s, s FROM t",
+    ] {
+        ours.run(statement).unwrap();
+        theirs.run(statement).unwrap();
+    }
+    for condition in [
+        "s IN (b)",
+        "s NOT IN (b, b)",
+        "s IN (b, '01')",
+        "s IN (b, 2, typed)",
+        "CAST(typed AS TEXT) IN (b)",
+        "typed IN (b)",
+        "typed NOT IN (b, 'x')",
+        "untyped IN (b)",
+        "s = b",
+        "b IN (s)",
+        "s = +b",
+        "coalesce(b, '01') = s",
+        "s < coalesce(b, 0)",
+        "s BETWEEN b AND '01'",
+        "CASE s WHEN +b THEN 1 WHEN '00' THEN 2 END",
+        "(s, 1) = (+b, 1)",
+        "s IN (SELECT b FROM t)",
+        "s IN (SELECT max(b) FROM t)",
+        "+b IN (SELECT s FROM t WHERE s <> '1')",
+    ] {
+        let query = format!("SELECT id, s, b, {condition} FROM t JOIN x USING (id) ORDER BY id");
+        let expected = lines(&theirs.run(&query).unwrap().0, " ");
+        assert_eq!(lines(&ours.run(&query).unwrap().0, " "), expected, "{condition}");
+    }
+}
+
+#[test]
+fn a_word_in_a_column_equals_a_boolean_in_each_comparison() {
+    let mut session = session("class t { string s; boolean b; };");
+    ask(&mut session, "INSERT INTO t VALUES ('true', 1), ('No', 0), ('yes', 0)");
+    ask(&mut session, "CREATE TEMP TABLE x AS SELECT s AS copy FROM t");
+    for condition in [
+        "s = b",
+        "s IN (b)",
+        "s IN (b, 'other')",
+        "copy IN (b)",
+        "+b IN (s)",
+        "s = coalesce(b, 'false')",
+        "s BETWEEN b AND b",
+        "s IN (SELECT +b)",
+        "+b IN (SELECT s)",
+    ] {
+        let query = format!("SELECT sum({condition}) FROM t JOIN x ON copy = s");
+        assert_eq!(ask(&mut session, &query), "2", "{condition}");
+    }
+}
+
 fn visits() -> Session {
     let mut session = session("class t { boolean b; datetime at; date d; double r; };");
     ask(&mut session, "INSERT INTO t VALUES (1, '2024-01-02T10:00', '2024-01-02', 1.5)");

@@ -287,17 +287,11 @@ impl<'a> Author<'a> {
     fn on(&self, column: &Named, scope: &[Source<'_>], depth: usize) -> String {
         let (dice, name) = (self.dice, &column.text);
         let operand = || self.operand(column, scope);
-        // Beside a BOOLEAN, a class finds text by each spelling that a write takes, such as '01'.
-        let may_be_text = matches!(column.kind.column, "TEXT" | "");
-        let item = || match dice.one_in(6).then(|| self.like(column, scope)) {
-            Some(other) if other.kind.column != "BOOLEAN" || !may_be_text => other.text,
-            _ => self.constant(column.kind),
-        };
         let not = if dice.one_in(6) { "NOT " } else { "" };
         match dice.below(14) {
             0 => format!("{name} IS {not}NULL"),
-            1 => format!("{name} {not}BETWEEN {} AND {}", item(), item()),
-            2 | 3 => format!("{name} {not}IN ({})", dice.list(4, ", ", item)),
+            1 => format!("{name} {not}BETWEEN {} AND {}", operand(), operand()),
+            2 | 3 => format!("{name} {not}IN ({})", dice.list(4, ", ", operand)),
             4 | 5 if depth < INNER.len() => {
                 format!(
                     "{name} {not}IN ({})",
