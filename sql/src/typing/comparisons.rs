@@ -112,6 +112,30 @@ impl Typer<'_, '_> {
             self.choose_spelling(left, right);
             self.choose_spelling(right, left);
         }
+        if matches!(operator, Operator::Equal | Operator::Is)
+            && let Some(checks) = self.digit_checks(left, right)
+        {
+            self.edits.wrap(left.span.through(right.span), "(", format!("{checks})"));
+        }
+    }
+
+    /// The terms that make an equality of two `uint8` columns exact. From 2^63 on their values are
+    /// text, which SQLite rounds by the columns' affinity. The cursor of a class checks that again,
+    /// but a subquery has none. The equality stays beside these terms, so that an index serves it.
+    fn digit_checks(&self, left: &Expression, right: &Expression) -> Option<String> {
+        if let (Form::Row(lefts), Form::Row(rights)) = (&left.form, &right.form) {
+            let checks = lefts.iter().zip(rights).filter_map(|it| self.digit_checks(it.0, it.1));
+            return checks.reduce(|all, check| all + &check);
+        }
+        let sides = [left, right];
+        let is_wide = |it: &&Expression| it.ty.field_type() == Some(&Type::Unsigned(8));
+        let may_round = sides.iter().all(|it| it.is_column() && is_wide(it))
+            && !sides.iter().all(|it| it.is_stored());
+        may_round.then(|| {
+            // A plus takes the affinity away, and only text is at least the empty text.
+            let [left, right] = sides.map(|it| self.tree.text(it.span));
+            format!(" AND iif(+{left} >= '' AND +{right} >= '', +{left} = +{right}, 1)")
+        })
     }
 
     pub(super) fn between(
