@@ -3,3 +3,4 @@
 mod catalog;
 mod define;
 pub(super) mod undo;
+mod views;

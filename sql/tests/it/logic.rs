@@ -76,6 +76,7 @@ files!(
     transactions,
     types,
     upserts,
+    views,
     writes
 );
 

@@ -6,7 +6,8 @@
 use std::sync::Arc;
 
 use crate::guard::Guarded;
-use crate::syntax::{Tokens, Tree};
+use crate::session::schema::views::as_temporary;
+use crate::syntax::Tree;
 use crate::tables::{Dialect, Table};
 use crate::{Error, ErrorKind, Session, vtab};
 
@@ -47,13 +48,7 @@ impl Session {
             vtab::set_module(&catalog.connection, &self.context, function, Some(&vtab::READ_ONLY))?;
         }
         let tables = self.tables.all.iter().filter(|table| has_all || is_wanted(table));
-        // SQLite keeps the text of a temporary object without that word.
-        let temporary = temporary.into_iter().map(|sql| match Tokens::new(&sql).nth(1) {
-            Some(kind) if kind.is_any(&["TABLE", "VIEW"]) => {
-                format!("CREATE TEMP {}", &sql[kind.start..])
-            }
-            _ => sql,
-        });
+        let temporary = temporary.iter().map(|sql| as_temporary(sql));
         for sql in tables.flat_map(|table| table.statements(Dialect::Catalog)).chain(temporary) {
             // SQLite refuses names that start with `sqlite_`, and more than 2000 columns. Such a
             // class is left out, so that the others can be seen.

@@ -17,6 +17,7 @@ use crate::error::engine;
 use crate::guard::{Definition, is_catalog};
 use crate::numeric::{self, Marks};
 use crate::session::schema::undo::{Made, with_row};
+use crate::session::schema::views::View;
 use crate::syntax::constraints::{check_words, warnings};
 use crate::syntax::expiry::{self as clauses, Rule};
 use crate::syntax::{Token, Tree, indexes};
@@ -27,6 +28,13 @@ use crate::{Column, Error, ErrorKind, Session, SqlValue, quote_name, to_value};
 
 fn key_name(table: &Table) -> Option<String> {
     key_field(table).map(|key| table.class().fields[key.0 as usize].name.clone())
+}
+
+/// The name that an index of the catalog has in its class.
+fn index_name(table: &Table, index: &str) -> String {
+    let position = table.indexes.iter().position(|known| known.name == index);
+    let position = position.expect("the catalog has the indexes of the tables");
+    table.class().indexes[position].name.clone()
 }
 
 impl Session {
@@ -40,11 +48,15 @@ impl Session {
         let is_changed = match tree.query_of_new_table() {
             Some(start) => self.create_from_query(sql, start, values, &mut told)?,
             None => match indexes::rebuilt(&tree)? {
-                Some(index) => self.change_schema(|session, _| session.edit_of_rebuild(&index))?,
-                None => self.change_schema(|session, from| match clauses::alteration(&tree)? {
-                    Some((table, rules)) => session.edit_of_rules(&table, rules).map(Some),
-                    None => session.edit_of(&tree, from, &mut told),
-                })?,
+                Some(index) => {
+                    self.change_schema(|session, _, _| session.edit_of_rebuild(&index))?
+                }
+                None => {
+                    self.change_schema(|session, from, views| match clauses::alteration(&tree)? {
+                        Some((table, rules)) => session.edit_of_rules(&table, rules).map(Some),
+                        None => session.edit_of(&tree, from, &mut told, views),
+                    })?
+                }
             },
         };
         told.iter().filter(|_| is_changed).for_each(|warning| self.warn(warning));
@@ -52,10 +64,14 @@ impl Session {
     }
 
     /// Makes the edit for the newest schema, again if another change comes first. False if there
-    /// was nothing to do.
+    /// was nothing to do. `edit_of` also lists the temporary views that change with the schema.
     fn change_schema(
         &mut self,
-        mut edit_of: impl FnMut(&mut Session, &Dictionary) -> Result<Option<Edit>, Error>,
+        mut edit_of: impl FnMut(
+            &mut Session,
+            &Dictionary,
+            &mut Vec<View>,
+        ) -> Result<Option<Edit>, Error>,
     ) -> Result<bool, Error> {
         let database = self.database.clone();
         for _ in 0..database.params().transact_attempts {
@@ -65,11 +81,12 @@ impl Session {
             if !is_open && !self.tables.are_of(from) {
                 continue;
             }
-            let Some(edit) = edit_of(self, from)? else { return Ok(false) };
+            let mut views = Vec::new();
+            let Some(edit) = edit_of(self, from, &mut views)? else { return Ok(false) };
             self.expect_no_snapshot()?;
             let made = self.explicit.is_some().then(|| Made::by(&edit)).transpose()?;
             let to = edit.apply(from)?;
-            match self.commit_edit(from, &to, &edit.step) {
+            match self.commit_with_views(&views, |it| it.commit_edit(from, &to, &edit.step))? {
                 Ok(index) => {
                     if let Some(warning) = of_older_releases(from, &to).filter(|_| self.is_shared())
                     {
@@ -136,6 +153,7 @@ impl Session {
         tree: &Tree<'_>,
         dictionary: &Dictionary,
         told: &mut Vec<String>,
+        views: &mut Vec<View>,
     ) -> Result<Option<Edit>, Error> {
         let (sql, rules) = clauses::split(tree)?;
         let (sql, form) = indexes::split(sql, tree)?;
@@ -180,6 +198,7 @@ impl Session {
                 let step = alteration(&scratch, table, &tree.tokens, &mut marks)?;
                 *told = [warnings(tree, &name), marks.warnings(&name)].concat();
                 let Some(step) = step else { return Ok(None) };
+                *views = self.renamed_views(&catalog, table, &step)?;
                 (table.class().name.clone(), step)
             }
             Definition::CreateIndex { table, index } => {
@@ -194,10 +213,7 @@ impl Session {
             }
             Definition::DropIndex { table, index } => {
                 let table = self.changeable(&table)?;
-                let position = table.indexes.iter().position(|known| known.name == index);
-                let position = position.expect("the catalog has the indexes of the tables");
-                let name = table.class().indexes[position].name.clone();
-                (table.class().name.clone(), Step::DropIndex { name })
+                (table.class().name.clone(), Step::DropIndex { name: index_name(table, &index) })
             }
         };
         Ok(Some(Edit { class, step }))
@@ -282,7 +298,7 @@ impl Session {
             marked: marks.fields,
             rules: vec![],
         };
-        let is_made = self.change_schema(|session, _| {
+        let is_made = self.change_schema(|session, _, _| {
             Ok(name(session)?.map(|class| Edit { class, step: step.clone() }))
         })?;
         if is_made {
