@@ -22,7 +22,7 @@ pub(super) struct Question {
     /// When the answer is late; `None` once it is there, or its lateness was reported.
     pub(super) late_at: Option<Ticks>,
     limit_ms: Ticks,
-    vetoed: bool,
+    pub(super) vetoed: bool,
 }
 
 impl Question {

@@ -56,6 +56,9 @@ impl Runtime {
         }
         self.show_lease(0);
         self.job_thread.end();
+        if result == Err(ClusterError::Removed) {
+            self.note_removal(); // while the log writer still holds the data directory's lock
+        }
         if let Some(log_writer) = &mut self.log_writer {
             let ending = Self::ending(&result);
             // Otherwise `backup inspect` would not show the commits of the last second.

@@ -182,7 +182,7 @@ impl Runtime {
                 if !self.question.answered(round, allowed) {
                     return;
                 }
-                Input::Veto { on: !allowed }
+                self.veto()
             }
             Command::Admin(request, reply) => return self.admin(now, request, reply),
             Command::Recover(token, asked, found) => return self.recover(now, token, asked, found),

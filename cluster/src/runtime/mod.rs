@@ -48,6 +48,7 @@ mod parting;
 mod patches;
 mod preparer;
 mod recovery;
+mod removal;
 mod revocations;
 mod schema_change;
 mod settings;
@@ -132,6 +133,7 @@ pub(crate) struct Runtime {
     arrived: Option<(u64, u64)>,
     /// The node whose folder this one was opened with by mistake.
     folder_of: Option<NodeId>,
+    removal: removal::Removal,
     delivery: Option<Delivery>,
     has_quorum_callback: bool,
     waiting: Waiting,
@@ -270,6 +272,7 @@ impl Runtime {
         self.tick(now);
         self.note_current_readers(now);
         self.decide_on_window();
+        self.follow_removal(now);
         self.replica.await_verdict(self.question.late_at.is_some());
         self.replica.step(now, Input::Flush, &mut self.outputs);
         let answers = self.carry_out();

@@ -167,6 +167,7 @@ impl Runtime {
             listed_at: None,
             arrived: None,
             folder_of,
+            removal: super::removal::Removal::default(),
             has_quorum_callback: params.quorum_callback.is_some(),
             waiting: Waiting::default(),
             runner,
@@ -232,6 +233,7 @@ impl Runtime {
         let mut linked_by = None;
         let mut unknown_until = None;
         let mut forms_at = self.delay_forming(limit_ms).map(|delay| now + delay);
+        self.recall_removal(now);
         // A cluster of one forms without anything happening.
         self.replica.step(now, Input::Flush, &mut self.outputs);
         // Handshakes carry the cluster's id and epoch, which the transport learns from outputs: so

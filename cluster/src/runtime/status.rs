@@ -37,9 +37,10 @@ impl Runtime {
         cluster.with_counted_readiness()
     }
 
-    /// The refusals that stand in the way of a connection, by node.
+    /// The refusals that stand in the way of a connection, by node. A removed node wants none.
     pub(crate) fn refusals(&self) -> Vec<(NodeId, RejectReason)> {
-        let Some(transport) = &self.transport else { return Vec::new() };
+        let transport = self.transport.as_ref().filter(|_| self.why_removed().is_none());
+        let Some(transport) = transport else { return Vec::new() };
         let refusal = |info: &NodeInfo| Some((info.node_id, transport.refusal(info.node_id)?));
         self.nodes.iter().flatten().filter_map(refusal).collect()
     }

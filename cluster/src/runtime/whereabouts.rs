@@ -64,6 +64,7 @@ impl Runtime {
         &self,
         reasons: Vec<(NodeId, Message)>,
     ) -> impl Iterator<Item = WaitingFor> {
+        let reasons = self.why_removed().map_or(reasons, |why| vec![(self.own, why)]);
         let of_folder = self.folder_of.filter(|_| !reasons.is_empty()).map(|other| {
             let why = format!("its own data directory: it was opened with that of node {other}");
             (self.own, Message::new(why).advise("Check that `node_id` matches the data directory"))

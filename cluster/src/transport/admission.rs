@@ -74,6 +74,8 @@ impl Transport {
             self.judge(hello)
         };
         match judged {
+            // Every release knows this reason, and none stops because of it.
+            Ok(_) if self.shuns(&hello.card) => self.refuse(token, RejectReason::ShuttingDown),
             Ok(version) => self.welcome(token, hello, version),
             // An inquiry, which has nothing to learn here.
             Err(told @ RejectReason::WrongDirection) if hello.reads & LEVEL_0_4 != 0 => {
@@ -250,7 +252,7 @@ impl Transport {
             return self.end(token, &Ended::Older);
         }
         // This node may have changed its cluster or epoch since it sent the hello.
-        if self.judge_cluster(&welcome.card).is_err() {
+        if self.judge_cluster(&welcome.card).is_err() || self.shuns(&welcome.card) {
             return self.end(token, &Ended::OtherLife);
         }
         let connection = self.connection(token);

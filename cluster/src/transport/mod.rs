@@ -225,6 +225,8 @@ pub(crate) struct Transport {
     /// Whether the node list came from the cluster, by [`Transport::set_nodes`], and not from this
     /// node's parameters.
     has_member_list: bool,
+    /// See [`Transport::shun`].
+    shunned: Option<(u128, crate::epoch::Epoch)>,
     /// Another process that claims this node's own id.
     own_claim: Claim,
     /// While the node reads its data: the callers that wait for the end of that.
@@ -283,6 +285,7 @@ impl Transport {
             process: std::process::id(),
             links: (0..).zip(&settings.addresses).map(link).collect(),
             has_member_list: false,
+            shunned: None,
             own_claim: Claim::default(),
             parked: None,
             _unshared: Unshared::new(&registry),

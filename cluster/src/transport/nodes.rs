@@ -187,6 +187,16 @@ impl Transport {
         }
     }
 
+    /// Makes no link to the nodes of this cluster and epoch, from which this node was removed. It
+    /// still dials them, since one of them may be in a newer epoch by now.
+    pub(crate) fn shun(&mut self, stamp: (u128, Epoch)) {
+        self.shunned = Some(stamp);
+    }
+
+    pub(super) fn shuns(&self, theirs: &Card) -> bool {
+        self.shunned == Some((theirs.cluster_id, theirs.epoch))
+    }
+
     /// Checks a caller against the node list.
     pub(super) fn judge_place(&self, theirs: &Card) -> Result<(), RejectReason> {
         let ours = &self.settings.card;

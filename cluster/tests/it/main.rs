@@ -50,6 +50,7 @@ mod preparing;
 mod procedures;
 mod queues;
 mod quorum_checks;
+mod removed;
 mod renames;
 #[cfg(target_os = "linux")]
 mod reopening;
