@@ -114,6 +114,8 @@ pub struct Pairs {
     pub requests_failed: u64,
     /// Swaps that took effect although their node got an error.
     pub swaps_after_error: u64,
+    /// Records that were closed after their pair had ended.
+    pub records_closed: u64,
     /// Arbiters that were down for a while.
     pub arbiter_crashes: u64,
     /// Nodes that could not reach their arbiter.
@@ -528,7 +530,7 @@ impl Pairs {
             "arbiter_crashes" | "arbiter_cuts" | "settings_changed" => 50,
             "records_lost" | "requests_at_cut" => 20,
             "swaps_after_error" | "records_restored" | "failed_at_return" => 10,
-            "revocations" => 10,
+            "revocations" | "records_closed" => 10,
             "slow_entries" => 3,
             "recoveries" | "recoveries_refused" => 5,
             _ => 0,
@@ -541,6 +543,7 @@ impl Pairs {
             ("wins", &mut self.wins),
             ("requests_failed", &mut self.requests_failed),
             ("swaps_after_error", &mut self.swaps_after_error),
+            ("records_closed", &mut self.records_closed),
             ("arbiter_crashes", &mut self.arbiter_crashes),
             ("arbiter_cuts", &mut self.arbiter_cuts),
             ("records_lost", &mut self.records_lost),

@@ -1,14 +1,14 @@
 //! Pairs with damaged disks and old copies: who waits, why, and where `recover` is accepted.
 
-use quorate_cluster::replica::ReplicaSettings;
+use quorate_cluster::replica::{Input, ReplicaSettings};
 use quorate_cluster::storage::{Past, Storage};
 use quorate_cluster::{AdminAnswer, AdminError, AdminRequest};
-use quorate_consensus::Identity;
+use quorate_consensus::{Identity, NodeId, Role};
 use quorate_kit::Random;
 use quorate_kit::disk::Simulated;
 
 use super::{has_leader_within, is_ready_within, machines, write_checkpoint};
-use crate::support::mini::{Machine, Mini, forced, settings};
+use crate::support::mini::{Machine, Mini, forced, set_rank, settings};
 
 fn is_covered(mini: &Mini) -> bool {
     mini.nodes.iter().all(|it| it.replica.status().arbiter.is_some_and(|it| it.is_ready))
@@ -237,4 +237,68 @@ fn an_old_copy_of_an_only_voter_hears_the_listed_nodes_before_it_leads() {
         assert!(is_ready_within(&mut mini, running, 10_000));
         assert_eq!(mini.nodes[0].knows("after the copy"), is_peer_running);
     }
+}
+
+/// Ends the pair by `end`, and then starts node 0 from a snapshot of its whole disk from before.
+fn restored_after(end: impl Fn(&mut Mini)) -> Mini {
+    let (mut mini, disks) = pair();
+    mini.nodes[0].storage.as_mut().unwrap().mark().unwrap();
+    let old = copy(&disks[0]);
+    end(&mut mini);
+    mini.run(3_000);
+    mini.cut(0, 1);
+    restart(&mut mini, old.open(true, 1), 0);
+    mini
+}
+
+#[test]
+fn a_node_that_is_restored_to_before_the_end_of_its_pair_does_not_lead() {
+    let ends: [fn(&mut Mini); 4] = [
+        |mini| _ = mini.operate(1, set_rank(0, 0)),
+        |mini| _ = mini.operate(1, set_rank(1, 2)),
+        |mini| _ = mini.operate(1, AdminRequest::RemoveNode { node: NodeId(0) }),
+        |mini| mini.step(0, Input::Detach),
+    ];
+    for (way, end) in ends.into_iter().enumerate() {
+        let mut mini = restored_after(end);
+        for _ in 0..5_000 {
+            mini.run(1);
+            assert_ne!(mini.nodes[0].replica.status().role, Role::Leader, "way {way}");
+        }
+        assert_waits(&mini, "the pair was ended");
+        mini.commit(1, "after the end");
+    }
+}
+
+#[test]
+fn a_node_that_is_restored_to_before_the_end_of_its_pair_can_be_recovered() {
+    let mut mini = restored_after(|mini| _ = mini.operate(1, set_rank(0, 0)));
+    mini.run(2_000);
+    assert_refused(&mut mini, 0, "has answered through the arbiter");
+    mini.nodes[1].replica.set_arbiter(false); // it is lost
+    recover(&mut mini, 0, AdminRequest::Recover);
+    mini.run(2_000);
+    mini.commit(0, "recovered");
+    assert!(mini.nodes[0].knows("on both"));
+}
+
+#[test]
+fn the_only_voter_of_an_ended_pair_restarts_and_can_begin_a_new_pair() {
+    let (mut mini, disks) = pair();
+    mini.operate_now(0, set_rank(1, 0));
+    mini.run(3_000);
+    let closed = mini.register.clone();
+    mini.cut(0, 1);
+    restart(&mut mini, disks[0].open(true, 1), 0);
+    assert!(leads_within(&mut mini, 3_000));
+    mini.commit(0, "by itself");
+    mini.run(3_000);
+    assert_eq!(mini.register, closed, "the record is closed only once");
+    assert!(is_ready_within(&mut mini, &[0, 1], 10_000));
+    mini.operate_now(0, set_rank(1, 1));
+    mini.run_until("the pair registers again", is_covered);
+    assert!(!String::from_utf8_lossy(&mini.register).contains("closed"));
+    lose_peer(&mut mini);
+    mini.run(3_000);
+    mini.commit(0, "after the failover");
 }

@@ -175,10 +175,13 @@ impl World {
         }
         arbiter.hide_restored_from((slot, call.life));
         let swap = call.request.swap.as_ref().filter(|(expected, _)| *expected == arbiter.content);
+        let was_closed = arbiter.record().is_some_and(|it| it.is_closed);
         if let Some((_, new)) = swap {
             arbiter.content.clone_from(new);
         }
         let content = arbiter.content.clone();
+        let has_closed = !was_closed && arbiter.record().is_some_and(|it| it.is_closed);
+        self.report.pairs.records_closed += u64::from(has_closed);
         if swap.is_some() {
             self.swapped(&call, &content)?;
         }

@@ -13,6 +13,8 @@
 //! * The peer returns like any learner (`membership`).
 //! * A node that is alone is **held** after a restart until it knows that the other node has not
 //!   taken over meanwhile (`hold`).
+//! * Once the cluster is no pair any more, any node **closes** the record. Otherwise a node that is
+//!   restored to a time before that could still claim. The change itself never waits for this.
 //!
 //! Read leases need no rule of their own. The winner has every grant in its log, and every renewal
 //! needed its answer, so it waits them out as any new leader does.
@@ -400,11 +402,16 @@ fn next_record(view: &View<'_>, claims: bool, has_marked: bool) -> Option<Record
         let is_same_round = round == record.round;
         let since_unix_s =
             if is_same_round { record.since_unix_s } else { round.winner.and(now_s) };
-        return Some(Record { round, claimant, since_unix_s, is_asked: false, ..record });
+        let is_closed = record.is_closed && is_same_round;
+        let is_asked = false;
+        return Some(Record { round, claimant, since_unix_s, is_asked, is_closed, ..record });
     }
     let is_alone = config.sole_voter() == Some(node.identity());
     if record.is_asked && (is_alone || core.has_committed_in_term()) {
         return Some(Record { is_asked: false, ..record });
+    }
+    if let Some(closed) = closed_record(view, record) {
+        return Some(closed);
     }
     let is_ahead = config.arbitration().is_some_and(|logged| {
         logged.register == record.round.register && logged.generation < record.round.generation
@@ -413,6 +420,21 @@ fn next_record(view: &View<'_>, claims: bool, has_marked: bool) -> Option<Record
         return Some(fresh);
     }
     register.is_write_due(node.now).then_some(Record { claimant: None, ..record })
+}
+
+/// The closed record, if `found` is still that of a pair which has ended.
+///
+/// Its generation is the applied entry. That is committed, so it is behind every later generation.
+/// And it is ahead of every log in which the pair still exists, which `hold` takes for a rollback.
+fn closed_record(view: &View<'_>, found: Record) -> Option<Record> {
+    let applied = (view.applied_term, view.applied_entry);
+    let has_ended = [view.applied_config, view.core.config()]
+        .iter()
+        .all(|config| config.arbiter.is_none() && config.pair().is_none());
+    let was_armed = found.round.generation != Default::default();
+    let is_open = was_armed && !found.is_closed && found.round.generation < applied;
+    // Any change of an asked record refuses `recover`, and only a working node may do that.
+    (has_ended && is_open && !found.is_asked).then(|| found.closed_at(applied))
 }
 
 /// The next step of this node's claim, or else the content that its configuration calls for.

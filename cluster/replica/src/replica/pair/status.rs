@@ -6,7 +6,7 @@ use quorate_engine::message::Message;
 
 use super::super::node::Node;
 use super::super::register::Found;
-use super::super::view::View;
+use super::super::view::{View, log_end};
 use super::hold::{Hold, meets_peer};
 use super::{
     Pairing, awaits_peer, could_go_alone, has_silent_peer, is_paired, peer, report_of,
@@ -86,6 +86,12 @@ impl Pairing {
         let why = if matches!(register.found, Found::Later(_)) || hold == Some(Hold::Recovered) {
             Message::new("`recover` has run on the other node, so this node's data is outdated")
                 .advise("Start that node or repair the network, so that this node can rejoin")
+        } else if has_missed_end(view) {
+            Message::new(
+                "the arbiter shows that the pair was ended by commits that this node lacks",
+            )
+            .advise("Start the other node or repair the network")
+            .advise(recover)
         } else if hold == Some(Hold::Outdated) {
             Message::new(
                 "the arbiter shows that the pair has newer commits than this node, whose data \
@@ -171,6 +177,12 @@ pub(crate) fn is_registering(view: &View<'_>) -> bool {
         && node.register.failure.is_none()
         && core.config().pair().is_some()
         && !is_covered(view)
+}
+
+/// Whether the record was closed at an entry beyond this node's log.
+fn has_missed_end(view: &View<'_>) -> bool {
+    let record = view.node.register.own();
+    record.is_some_and(|it| it.is_closed && it.round.generation > log_end(view.core))
 }
 
 /// Whether this node would go on if its peer failed now.

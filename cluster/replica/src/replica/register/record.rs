@@ -8,7 +8,7 @@
 
 use std::fmt::Write as _;
 
-use quorate_consensus::{Arbitration, EntryIndex, Identity, NodeId, Term};
+use quorate_consensus::{Arbitration, EntryIndex, Identity, LogEnd, NodeId, Term};
 
 use crate::epoch::Epoch;
 
@@ -30,6 +30,9 @@ pub struct Record {
     pub since_unix_s: Option<u32>,
     /// A node is about to `recover`, unless a working node clears this first.
     pub is_asked: bool,
+    /// The pair was ended. No configuration names this generation, so no node can claim it. Older
+    /// releases do not see this mark, and are stopped by the generation as well.
+    pub is_closed: bool,
 }
 
 /// Why the content of a register is no record.
@@ -45,7 +48,21 @@ impl Record {
     /// The record of a register that no configuration names yet.
     pub(in super::super) fn new(cluster: u128, epoch: Epoch, register: u64) -> Self {
         let round = Arbitration { register, generation: Default::default(), winner: None };
-        Self { cluster, epoch, round, claimant: None, since_unix_s: None, is_asked: false }
+        Self {
+            cluster,
+            epoch,
+            round,
+            claimant: None,
+            since_unix_s: None,
+            is_asked: false,
+            is_closed: false,
+        }
+    }
+
+    /// This record, closed at a committed entry that is past the end of the pair.
+    pub(in super::super) fn closed_at(self, generation: LogEnd) -> Self {
+        let round = Arbitration { generation, winner: None, ..self.round };
+        Self { round, claimant: None, since_unix_s: None, is_closed: true, ..self }
     }
 
     pub(super) fn to_bytes(self) -> Vec<u8> {
@@ -65,6 +82,9 @@ impl Record {
         }
         if self.is_asked {
             text += " asked=1";
+        }
+        if self.is_closed {
+            text += " closed=1";
         }
         text.into_bytes()
     }
@@ -110,6 +130,7 @@ impl Record {
             claimant: word("claim").and_then(|node| node.parse().ok()).map(NodeId),
             since_unix_s: word("since").and_then(|since| since.parse().ok()),
             is_asked: word("asked").is_some(),
+            is_closed: word("closed").is_some(),
         })
     }
 }
@@ -132,11 +153,15 @@ mod tests {
             claimant: Some(NodeId(NODE_IDS_MAX as u32)),
             since_unix_s: Some(u32::MAX),
             is_asked: true,
+            is_closed: false,
         };
         let bytes = record.to_bytes();
         assert!(bytes.len() <= REGISTER_BYTES_MAX, "{} bytes", bytes.len());
         assert_eq!(Record::parse(&bytes), Ok(record));
         assert_eq!(Record::parse(&[&bytes[..], b" later=1\n\0\0"].concat()), Ok(record));
+        let closed = record.closed_at(record.round.generation);
+        assert!(closed.to_bytes().len() < bytes.len(), "a closed record has no winner");
+        assert_eq!(Record::parse(&closed.to_bytes()), Ok(closed));
     }
 
     #[test]
