@@ -44,7 +44,7 @@ pub fn check(settings: &Settings, program: &Program) -> Result<Vec<Finding>, Err
     admission(settings, id.or(evidence.any_certificate()), &mut found);
     let schema =
         settings.path(SCHEMA).map_or("no schema file".into(), |it| it.display().to_string());
-    let classes = plan.dictionary.classes().len();
+    let classes = plan.judged_dictionary().classes().len();
     found.push(("database", format!("{}; {schema}; classes: {classes}", plan.name)));
     let memory = settings.number(MEMORY).map(|bytes| format!("{} MiB", bytes >> 20));
     found.push(("memory", memory.unwrap_or_else(|| "half of the machine's".to_owned())));
@@ -116,7 +116,8 @@ fn rehearse_schema(
             return Ok(());
         }
     };
-    let (data, mut schema) = (stored.dictionary().clone(), plan.dictionary.clone());
+    let data = stored.dictionary().clone();
+    let mut schema = plan.judged_dictionary();
     if program.is_absent {
         schema = schema.with_name(data.name());
     }

@@ -4,6 +4,7 @@
 //! port opens. From there on the node waits without a limit for whatever others can mend: its name,
 //! its address, its place in the list, and nodes that are away or refuse it.
 
+use std::sync::Arc;
 use std::sync::mpsc::Sender;
 
 use quorate::{
@@ -20,7 +21,7 @@ use crate::machine::{self, Machine};
 use crate::member_list_writer::Notice;
 use crate::place::{Evidence, Source};
 use crate::program::Program;
-use crate::schema_file::Drops;
+use crate::schema_file::{Drops, LazyDrops};
 use crate::settings::Settings;
 use crate::settings::keys::{FOLDER, JOIN, LISTEN, MEMORY, RESTORE, ZOOKEEPER};
 use crate::{credentials, joining, options, ports};
@@ -30,9 +31,10 @@ pub(crate) struct Plan<'p> {
     settings: &'p Settings,
     program: &'p Program,
     pub(crate) name: String,
-    pub(crate) dictionary: Dictionary,
+    /// All drops of a schema file are idle here: see [`Plan::judged_dictionary`].
+    dictionary: Dictionary,
     /// None if an application brings the schema.
-    pub(crate) drops: Option<Drops>,
+    pub(crate) drops: Option<LazyDrops>,
 }
 
 impl<'p> Plan<'p> {
@@ -57,12 +59,21 @@ impl<'p> Plan<'p> {
         }
         let place = evidence.in_folder()?.map_or_else(|| stand_in(settings, &evidence), Ok)?;
         options::cluster(settings, &place)?;
-        let drops = program.is_absent.then(|| Drops::judge(settings, &dictionary));
-        if let Some(drops) = &drops {
-            dictionary = dictionary.into_file(drops.idle.clone());
+        let drops = program.is_absent.then(|| Drops::lazy(settings, &dictionary));
+        if drops.is_some() {
+            let all = dictionary.drops().into_iter().collect();
+            dictionary = dictionary.into_file(all);
         }
         let name = options::name(settings, &dictionary);
         Ok(Self { settings, program, name, dictionary, drops })
+    }
+
+    /// The schema with which the node runs. The first call may read the whole log.
+    pub(crate) fn judged_dictionary(&self) -> Dictionary {
+        match &self.drops {
+            Some(drops) => self.dictionary.clone().into_file(drops.idle.clone()),
+            None => self.dictionary.clone(),
+        }
     }
 
     /// Blocks until the node is a member of its cluster.
@@ -97,7 +108,7 @@ impl<'p> Plan<'p> {
 
     fn note_schema(&self, database: &Database) {
         let Some(drops) = &self.drops else { return };
-        drops.log_remarks(self.settings, &self.dictionary, database.dictionary());
+        drops.log_remarks(self.settings, &self.judged_dictionary(), database.dictionary());
         // A full disk must not keep a node down. The drops are judged again at the next start.
         if let Err(error) = drops.save(&self.settings.own_folder()) {
             warn!(%error, "cannot note the drops of the schema file in the data directory");
@@ -166,6 +177,9 @@ impl<'p> Plan<'p> {
         }
         if let Some(tune) = tune {
             params = tune(params);
+        }
+        if let Some(drops) = self.drops.as_ref().map(Arc::clone) {
+            params = params.with_idle_drops(move || drops.idle.clone());
         }
         let (programs, notices) = (params.notify_callback.take(), notices.clone());
         let params = params.with_notify(move |event, node| {

@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 use std::path::Path;
+use std::sync::{Arc, LazyLock};
 
 use quorate::{Dictionary, NewFile, NodeSchema};
 use quorate_coordination::with_tree;
@@ -26,7 +27,10 @@ const NAMED_MAX: usize = 8;
 /// Whether each drop is carried out. The keys are hashes, since the schema may be encrypted.
 type Verdicts = BTreeMap<String, bool>;
 
-/// The drops of a schema file, judged before the node opens.
+/// [`Drops`] that are judged at their first use.
+pub(crate) type LazyDrops = Arc<LazyLock<Drops, Box<dyn FnOnce() -> Drops + Send>>>;
+
+/// The drops of a schema file, judged before the node changes its data directory.
 pub(crate) struct Drops {
     verdicts: Verdicts,
     /// Those that are not carried out.
@@ -34,8 +38,16 @@ pub(crate) struct Drops {
 }
 
 impl Drops {
+    /// A new drop is judged by the whole log, which must not be read before the node's port is
+    /// open: `recover` would take the node for dead meanwhile.
+    pub(crate) fn lazy(settings: &Settings, file: &Dictionary) -> LazyDrops {
+        let settings = settings.clone();
+        let file = file.clone();
+        Arc::new(LazyLock::new(Box::new(move || Drops::judge(&settings, &file))))
+    }
+
     /// Changes nothing.
-    pub(crate) fn judge(settings: &Settings, file: &Dictionary) -> Drops {
+    fn judge(settings: &Settings, file: &Dictionary) -> Drops {
         let text = std::fs::read(settings.own_folder().join(FILE)).ok();
         let earlier: Option<Verdicts> = text.and_then(|it| serde_json::from_slice(&it).ok());
         let names = file.drops();
@@ -132,4 +144,73 @@ fn listed(names: &[String]) -> String {
     let more = names.len().saturating_sub(NAMED_MAX);
     let text = names[..names.len() - more].join(", ");
     if more > 0 { format!("{text} and {more} more") } else { text }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::{Duration, Instant};
+    use std::{fs, thread};
+
+    use nix::sys::stat::Mode;
+    use quorate::{AdminClient, Credentials, NodeId};
+
+    use super::*;
+    use crate::Program;
+
+    fn comes_true(is_so: impl Fn() -> bool) -> bool {
+        let end = Instant::now() + Duration::from_secs(20);
+        while Instant::now() < end {
+            if is_so() {
+                return true;
+            }
+            thread::sleep(Duration::from_millis(20));
+        }
+        false
+    }
+
+    #[test]
+    fn a_node_answers_as_starting_while_it_judges_its_drops() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = |name: &str| folder.path().join(name);
+        let address = format!("unix:{}", path("port").display());
+        let settings = format!("folder = 'data'\nschema = 'shop.mco'\nnodes = ['{address}']\n");
+        fs::write(path("node.toml"), settings).unwrap();
+        let start = |rest: &str| {
+            let schema = format!("declare database shop; class A {{ int4 x; list; }}; {rest}");
+            fs::write(path("shop.mco"), schema).unwrap();
+            crate::open(path("node.toml"), Program::absent()).unwrap()
+        };
+        drop(start("class B { int4 x; list; };"));
+        let settings = Settings::from_file(path("node.toml")).unwrap();
+        let file = "declare database shop; class A { int4 x; list; }; drop class B;";
+        let file = Dictionary::parse(file).unwrap();
+        let has_b = || {
+            let stored = stored_schema(&settings).ok().flatten();
+            stored.is_none_or(|it| !file.drops_pending_in(it.dictionary()).is_empty())
+        };
+        assert!(has_b());
+        // A pipe in place of the verdicts holds the node up, as a long log would.
+        let verdicts = path("data").join(FILE);
+        fs::rename(&verdicts, path("verdicts")).unwrap();
+        nix::unistd::mkfifo(&verdicts, Mode::S_IRWXU).unwrap();
+        let is_starting = || {
+            let nodes = vec![(NodeId(0), address.clone())];
+            let limit = Duration::from_millis(500);
+            AdminClient::survey(nodes, (limit, limit), &Credentials::default()).starting.len() == 1
+        };
+        thread::scope(|scope| {
+            let starting = scope.spawn(|| start("drop class B;"));
+            let has_answered = comes_true(is_starting);
+            let mut pipe = fs::File::options().write(true).open(&verdicts).unwrap();
+            fs::rename(path("verdicts"), &verdicts).unwrap();
+            pipe.write_all(&fs::read(&verdicts).unwrap()).unwrap();
+            drop(pipe);
+            let node = starting.join().unwrap();
+            assert!(has_answered, "`recover` would have taken the node for dead");
+            let verdicts: Verdicts = serde_json::from_slice(&fs::read(&verdicts).unwrap()).unwrap();
+            assert_eq!(verdicts, Verdicts::from([(key("B"), true)]));
+            assert!(comes_true(|| !has_b()), "the drop is carried out");
+            drop(node);
+        });
+    }
 }

@@ -450,8 +450,9 @@ impl Opening<'_> {
         let awaits_voters = matches!(start, Start::LastState(_));
         let ClusterParams { node_id, nodes, progress, .. } = checked.params();
         let _under_way = progress.as_ref().map(|it| it.begin(name, NodeId(*node_id)));
-        let watch = DiskWatch::default();
         let early_port = durability.and_then(|_| open_port_early(checked, birth));
+        let dictionary = with_judged_drops(dictionary, checked);
+        let watch = DiskWatch::default();
         let opened = durability.map(|it| disk::open(it, &watch));
         let (storage, files) = opened.transpose()?.unzip();
         let inspector =
@@ -503,10 +504,9 @@ impl Opening<'_> {
         let route =
             Route::cluster(engine.clone(), shared.clone(), procedures.clone(), checked.params());
         let node = Some(Arc::new(Node::new(shared, runtime, Arc::clone(&sweeper))));
-        let sweeper = Some(sweeper);
         Ok(Database {
             engine,
-            sweeper,
+            sweeper: Some(sweeper),
             node,
             log_writer: None,
             key,
@@ -524,6 +524,13 @@ impl Opening<'_> {
 fn open_port_early(checked: &Checked, birth: Birth) -> Option<(Doorman, Arc<Waker>)> {
     let can_answer = checked.params().nw_type != NetworkType::Mpi;
     can_answer.then(|| open_port(checked, birth).ok()).flatten()
+}
+
+fn with_judged_drops(dictionary: Dictionary, checked: &Checked) -> Dictionary {
+    match &checked.params().idle_drops {
+        Some(find) => dictionary.into_file(find.0()),
+        None => dictionary,
+    }
 }
 
 fn open_port(checked: &Checked, birth: Birth) -> Result<(Doorman, Arc<Waker>), OpenError> {

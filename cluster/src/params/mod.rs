@@ -9,6 +9,7 @@ pub(crate) mod setting;
 pub mod table;
 pub(crate) mod value;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use quorate_engine::MemoryBudget;
@@ -61,6 +62,16 @@ impl ClusterNodeParams {
     pub fn with_qrank(mut self, qrank: u32) -> Self {
         self.qrank = qrank;
         self
+    }
+}
+
+/// See [`ClusterParams::with_idle_drops`].
+#[derive(Clone)]
+pub(crate) struct IdleDrops(pub(crate) Arc<dyn Fn() -> BTreeSet<String> + Send + Sync>);
+
+impl std::fmt::Debug for IdleDrops {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("IdleDrops")
     }
 }
 
@@ -193,6 +204,8 @@ pub struct ClusterParams {
     pub(crate) has_program: bool,
     /// See [`ClusterParams::with_endless_wait`].
     pub(crate) waits_endlessly: bool,
+    /// See [`ClusterParams::with_idle_drops`].
+    pub(crate) idle_drops: Option<IdleDrops>,
     /// See [`ClusterParams::with_listen_setting`].
     pub(crate) listen_setting: Option<&'static str>,
     /// See [`ClusterParams::with_other_addresses`].
@@ -258,6 +271,7 @@ impl ClusterParams {
             link_silence_ms: 0,
             has_program: true,
             waits_endlessly: false,
+            idle_drops: None,
             other_addresses: Vec::new(),
             listen_setting: None,
             budget,
@@ -333,6 +347,17 @@ impl ClusterParams {
     /// Lets open wait for the cluster without a time limit; a [`Canceller`] can end the wait.
     pub fn with_endless_wait(mut self) -> Self {
         self.waits_endlessly = true;
+        self
+    }
+
+    /// For a node with a schema file: `find` names the drops of the file that are not carried out.
+    /// It may have to read the whole log, so `open` calls it only once the node's port answers.
+    #[doc(hidden)]
+    pub fn with_idle_drops(
+        mut self,
+        find: impl Fn() -> BTreeSet<String> + Send + Sync + 'static,
+    ) -> Self {
+        self.idle_drops = Some(IdleDrops(Arc::new(find)));
         self
     }
 
