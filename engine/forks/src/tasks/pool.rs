@@ -198,7 +198,7 @@ mod tests {
         for jobs in (1..=8).cycle().take(400) {
             let all = Arc::new(Barrier::new(jobs + 1));
             for all in vec![Arc::clone(&all); jobs] {
-                pool.run(move || drop(all.wait()))?;
+                pool.run(move || _ = all.wait())?;
             }
             all.wait();
         }
