@@ -312,14 +312,20 @@ const LAYERS: &[Layer] = &[
     // The public crate, and nothing below it.
     Layer {
         folder: "tests/faults/",
-        ours: &["quorate", "quorate-histories", "quorate-kit", "quorate-sqlite", "quorate-syncs"],
+        ours: &["quorate", "quorate-harness", "quorate-histories", "quorate-kit", "quorate-sqlite"],
+        foreign: None,
+        words: &[],
+    },
+    Layer {
+        folder: "tests/harness/",
+        ours: &["quorate", "quorate-kit", "quorate-syncs"],
         foreign: None,
         words: &[],
     },
     Layer {
         folder: "tests/kills/",
         // The crates for disks are needed only for their planted bugs.
-        ours: &["quorate", "quorate-kit", "quorate-durable", "quorate-log"],
+        ours: &["quorate", "quorate-harness", "quorate-kit", "quorate-durable", "quorate-log"],
         foreign: None,
         words: &[],
     },
@@ -327,6 +333,7 @@ const LAYERS: &[Layer] = &[
         folder: "tests/soak/",
         ours: &[
             "quorate",
+            "quorate-harness",
             "quorate-kills",
             "quorate-kit",
             "quorate-sql",

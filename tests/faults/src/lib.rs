@@ -26,7 +26,6 @@ pub mod lab;
 pub mod nemesis;
 pub mod node;
 pub mod pair;
-pub mod processes;
 pub mod protocol;
 pub mod relay;
 pub mod scenarios;

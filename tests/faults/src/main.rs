@@ -1,5 +1,4 @@
-//! The command line of the fault tests. The program starts itself with `node`, `worker`,
-//! `arbiter` and `relay`.
+//! The command line of the fault tests. The program starts itself with `node` and `relay`.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command talks to its user")]
 
 use std::process::ExitCode;
@@ -73,15 +72,9 @@ enum Command {
     Prove,
     /// Name the scenarios.
     List,
-    /// One node, driven over standard input.
+    /// One node, worker or arbiter, driven over standard input.
     #[command(hide = true)]
     Node,
-    /// The worker of a node.
-    #[command(hide = true)]
-    Worker,
-    /// The arbiter of a pair.
-    #[command(hide = true)]
-    Arbiter,
     /// Print the monotonic clock.
     #[command(hide = true)]
     Clock,
@@ -117,9 +110,7 @@ struct PairArguments {
 fn main() -> ExitCode {
     let command = Arguments::parse().command;
     match command {
-        Command::Node => return node::run(),
-        Command::Worker => return node::run_worker(),
-        Command::Arbiter => return node::run_arbiter(),
+        Command::Node => return quorate_harness::node::run::<node::Clients>(),
         Command::Relay { one, other, delay_us } => {
             return relay::run(&one, &other, Duration::from_micros(delay_us));
         }
@@ -163,12 +154,7 @@ fn main() -> ExitCode {
         Command::Current { seed, repeats } => Ok(read_current(seed, repeats)),
         Command::Pair(arguments) => run_pairs(arguments),
         Command::Prove => Ok(prove() & prove_current()),
-        Command::Node
-        | Command::Worker
-        | Command::Arbiter
-        | Command::Relay { .. }
-        | Command::Clock
-        | Command::List => {
+        Command::Node | Command::Relay { .. } | Command::Clock | Command::List => {
             unreachable!("returned above")
         }
     };

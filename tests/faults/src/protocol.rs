@@ -1,24 +1,18 @@
-//! The messages between the conductor and a node process: one JSON object a line, commands on the
-//! node's standard input, reports on its standard output. The clients' operations are not sent here
-//! but written to files, which survive a killed process.
+//! The fault tests' part of the messages between the conductor and a process. The clients'
+//! operations are not sent here but written to files, which survive a killed process.
 
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-/// A node process's configuration; the first line it reads.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Setup {
-    /// This node's position in `addresses`.
-    pub node: usize,
+/// A process's configuration.
+pub type Setup = quorate_harness::protocol::Setup<Life>;
+
+/// The clients' part of a [`Setup`].
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Life {
     /// Which process of this node: 0 for the first.
     pub life: usize,
-    /// Addresses of all nodes.
-    pub addresses: Vec<String>,
-    /// How long open waits for the cluster, milliseconds.
-    pub connect_timeout_ms: u64,
-    /// How long a commit waits for its outcome, milliseconds.
-    pub commit_limit_ms: u64,
     /// The folder for the clients' histories.
     pub directory: PathBuf,
     /// Ahead of the conductor's monotonic clock, nanoseconds: the offset of a time namespace.
@@ -27,12 +21,6 @@ pub struct Setup {
     pub conductor_ns: u64,
     /// The planted flaw, if any.
     pub flaw: Option<Flaw>,
-    /// Whether the node shares its database with a worker.
-    pub has_worker: bool,
-    /// The arbiter's address, if the nodes are a pair.
-    pub arbiter: Option<String>,
-    /// The node's data directory; none for a node in memory.
-    pub folder: Option<PathBuf>,
 }
 
 /// A fault of the node itself, for the judges to find.
@@ -86,92 +74,36 @@ pub enum Load {
     Leased,
 }
 
-/// An operator's request to a node.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Errand {
-    /// Add a node of rank 1 at this address.
-    Add(String),
-    /// Take a node out.
-    Remove(u32),
-    /// Give a node this rank.
-    Rank(u32, u32),
-    /// Let a node lead.
-    Lead(u32),
-    /// Form the cluster again from the node that is asked.
-    Recover,
-    /// The same by mistake, which must be refused.
-    RecoverInVain,
-}
-
-/// From the conductor to a node.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(tag = "command", rename_all = "snake_case")]
-pub enum Command {
-    /// Insert the work's records. Answered by [`Report::Done`].
+/// A command for a node's clients.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum Order {
+    /// Insert the work's records. Answered by the newest visible log index, as all orders are.
     Prepare(Work),
     /// Start the clients.
     Work(Work),
     /// Start the clients of the scenario of [current reads](crate::current).
     ReadCurrent,
-    /// Answered by [`Report::Done`] once an operation that began after this command is
-    /// acknowledged, and the probe has committed too.
+    /// Wait until an operation that began after this command is acknowledged, and the probe has
+    /// committed too.
     Progress,
-    /// Read everything at the end, as one more client. Answered by [`Report::Done`].
-    Audit {
-        /// The lists that were ever used.
-        lists: Vec<u64>,
-    },
-    /// Carry out an operator's request as soon as possible. Answered by [`Report::Done`].
-    Operate(Errand),
+    /// Read everything at the end, as one more client. These lists were ever used.
+    Audit(Vec<u64>),
     /// Begin a commit that fills several packets. Its outcome does not matter.
     CommitLarge,
-    /// Let each sync take this much longer, in milliseconds.
-    DelaySyncs {
-        /// The delay.
-        ms: u64,
-    },
-    /// Let the clients finish their operations, and start no more. Answered by [`Report::Done`].
+    /// Let the clients finish their operations, and start no more.
     Rest,
-    /// Wait until this log index is visible. Answered by [`Report::Reached`].
-    Reach {
-        /// The log index.
-        index: u64,
-    },
 }
 
-/// From a node to the conductor.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(tag = "report", rename_all = "snake_case")]
-pub enum Report {
-    /// The database is open and the node is a member.
-    Ready,
-    /// The node's view of the cluster, whenever it changes.
-    Status {
-        /// The leader it follows, if it knows one.
-        leader: Option<usize>,
-        /// Its term.
-        term: u64,
-    },
-    /// The state of a node of a pair, at regular times.
-    Pair(PairView),
-    /// The command is done.
-    Done {
-        /// The newest visible log index.
-        index: u64,
-    },
-    /// The requested log index is visible.
-    Reached {
-        /// The visible log index now.
-        index: u64,
-        /// The state hash there, in hexadecimal.
-        state_hash: String,
-    },
-    /// The node cannot go on, and its process ends.
-    Failed {
-        /// Why.
-        reason: String,
-    },
+/// A node's view of the cluster. The node reports each change by itself, because a node that is
+/// stopped or waits for progress cannot be asked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct View {
+    /// The leader it follows, if it knows one.
+    pub leader: Option<usize>,
+    /// Its term.
+    pub term: u64,
+    /// All zero, unless the node is one of a pair.
+    pub pair: PairView,
 }
 
 /// What a node of a pair says of itself. Times are those of the monotonic clock.

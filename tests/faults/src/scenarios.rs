@@ -6,13 +6,14 @@
 
 use std::time::Duration;
 
+use quorate_harness::protocol::Request;
 use quorate_kit::Random;
 
 use crate::cluster::{self, Cluster, Options, Storage};
 use crate::health::{self, Sound};
 use crate::history::now_ns;
 use crate::judge::{self, CutOff, Judge, Judged, Violation};
-use crate::protocol::{Errand, Flaw, Load, Work};
+use crate::protocol::{Flaw, Load, Work};
 use crate::{Result, Trouble, gray, nemesis};
 
 /// How long a fault is held at least.
@@ -438,8 +439,8 @@ fn operators(stage: &mut Stage) -> Result<()> {
     stage.kill_and_restart(leader)?;
     // With rank 3 of 6 the new node is needed for everything.
     stage.note(format!("{added} has rank 3 and leads"));
-    stage.cluster.operate(follower, Errand::Rank(added as u32, 3))?;
-    stage.cluster.operate(leader, Errand::Lead(added as u32))?;
+    stage.cluster.operate(follower, Request::Rank(added as u32, 3))?;
+    stage.cluster.operate(leader, Request::Lead(added as u32))?;
     stage.go_on()?;
     stage.note(format!("removed {added}"));
     stage.cluster.shrink(follower)?;

@@ -1,34 +1,29 @@
 //! A database alone: its process is killed while it works, while it writes checkpoints, and while
 //! it opens the files of the previous process. Then the power may go, too.
 
-use std::fs;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::thread::sleep;
 use std::time::Duration;
 
+use quorate_harness::Member;
+use quorate_harness::protocol::{Role, Setup};
 use quorate_kit::{Random, Result, Trouble};
 
-use crate::copy::Copy;
-use crate::ledger::{Ledger, Tally};
-use crate::node::Setup;
-use crate::process::{Process, Word, lock};
-use crate::record::Record;
+use crate::disk::Disk;
+use crate::ledger::{Ledger, Tally, lock};
+use crate::node::{Order, PATIENCE, Writers, member};
 use crate::run::{Kind, Trial};
 
 /// Small, so that kills fall into checkpoints and into files that are used again.
 const CHECKPOINT_BYTES: [u64; 3] = [1 << 16, 1 << 17, 1 << 19];
 
 /// See the module.
-#[derive(Debug)]
 pub struct Alone {
-    setup: Setup,
-    /// The folder as the last start found it, for debugging a failure.
-    before: Copy,
+    member: Member<Writers>,
+    disk: Disk,
     random: Random,
     ledger: Arc<Mutex<Ledger>>,
-    /// The changes that a power cut could lose; `None` without power cuts.
-    record: Option<Record>,
 }
 
 /// How often databases sync, milliseconds; or before each answer.
@@ -52,24 +47,17 @@ impl Alone {
     pub fn new(folder: &Path, trial: &Trial) -> Result<Alone> {
         let seed = trial.seed;
         let mut random = Random::new(seed);
-        let [disk, attic] = ["disk", "attic"].map(|name| folder.join(name));
-        for folder in [&disk, &attic] {
-            fs::create_dir(folder).map_err(Trouble::doing("making a folder"))?;
-        }
+        let disk = Disk::new(folder, "", trial.kind.has_cuts())?;
         let setup = Setup {
-            folder: disk.join("database"),
-            every_ms: if trial.kind == Kind::Trust { None } else { MODES[seed as usize % 4] },
-            checkpoint_bytes: *random.pick(&CHECKPOINT_BYTES),
-            first: 0,
-            writers: 1 + random.below(8) as u32,
-            node: 0,
-            addresses: Vec::new(),
-            program: None,
-            #[cfg(feature = "planted-bugs")]
-            bug: trial.bug,
+            role: Role::Standalone,
+            folder: Some(disk.folder.clone()),
+            sync_every_ms: if trial.kind == Kind::Trust { None } else { MODES[seed as usize % 4] },
+            checkpoint_bytes: Some(*random.pick(&CHECKPOINT_BYTES)),
+            workload: trial.team(0..1 + random.below(8) as u32),
+            ..Setup::default()
         };
-        let record = trial.kind.has_cuts().then(|| Record::new(&disk, &attic));
-        Ok(Alone { setup, before: Copy::default(), random, ledger: Arc::default(), record })
+        let ledger = Arc::default();
+        Ok(Alone { member: member(setup, &ledger)?, disk, random, ledger })
     }
 
     /// Starts a process, judges the data, lets it work and kills it; then the power may go.
@@ -79,40 +67,27 @@ impl Alone {
     /// The first fault found. The folder `before` beside the database then holds the files as the
     /// process found them.
     pub fn cycle(&mut self) -> Result<()> {
-        let before = self.setup.folder.with_file_name("before");
-        self.kill_once().or_else(|trouble| self.before.write(&before).and(Err(trouble)))
+        let result = self.kill_once();
+        self.conclude(result)
     }
 
     fn kill_once(&mut self) -> Result<()> {
-        self.before = Copy::of(&self.setup.folder)?;
-        let Some(record) = self.record.take() else {
-            let process = Process::start(&self.setup, &self.ledger)?;
-            let mut process = self.live(process)?;
-            if self.random.below(20) == 0 {
-                process.say("rest");
-                process.answer()?;
-                process.end()?;
-            } else {
-                process.kill()?;
-                lock(&self.ledger).bury(None);
-            }
-            return self.check();
-        };
-        let most = *self.random.pick(&CALLS);
-        let calls = self.random.below(most);
-        let process = Process::start_followed(&self.setup, &self.ledger, record, calls)?;
-        let mut record = self.live(process)?.kill()?.expect("it was followed");
-        self.check()?;
-        lock(&self.ledger).bury(Some(&mut record));
-        if self.random.below(3) > 0 {
-            let lost = record.cut(&mut self.random).map_err(Trouble::doing("cutting the power"))?;
-            let mut ledger = lock(&self.ledger);
-            ledger.cut(lost);
-            if self.setup.every_ms.is_some() {
-                ledger.forgive();
-            }
+        let mut calls = u64::MAX;
+        if self.disk.has_cuts() {
+            let most = *self.random.pick(&CALLS);
+            calls = self.random.below(most);
         }
-        self.record = Some(record);
+        self.live(calls)?;
+        if !self.disk.has_cuts() && self.random.below(20) == 0 {
+            self.rest()?;
+            return self.member.end();
+        }
+        self.disk.kill(&mut self.member, &self.ledger)?;
+        self.check()?;
+        let is_cut = self.disk.maybe_cut(&mut self.random, &self.ledger)?;
+        if is_cut && self.member.setup.sync_every_ms.is_some() {
+            lock(&self.ledger).forgive();
+        }
         Ok(())
     }
 
@@ -124,68 +99,70 @@ impl Alone {
     ///
     /// As [`Alone::cycle`].
     pub fn rely(&mut self, calls: u64) -> Result<()> {
-        let record = self.record.take().expect("the power goes");
-        let first = Process::start_followed(&self.setup, &self.ledger, record, calls)?;
-        let mut record = self.live(first)?.kill()?.expect("it was followed");
-        lock(&self.ledger).bury(Some(&mut record));
-        let mut next = Process::start_followed(&self.setup, &self.ledger, record, u64::MAX)?;
-        self.open(&mut next)?;
-        ["work", "rest"].iter().for_each(|command| next.say(command));
-        next.answer()?;
-        let mut record = next.kill()?.expect("it was followed");
-        lock(&self.ledger).bury(Some(&mut record));
-        let lost = record.cut_all(&mut self.random).map_err(Trouble::doing("cutting the power"))?;
-        lock(&self.ledger).cut(lost);
-        self.before = Copy::of(&self.setup.folder)?;
-        let mut last = Process::start(&self.setup, &self.ledger)?;
-        let opened = self.open(&mut last);
-        last.kill()?;
-        let before = self.setup.folder.with_file_name("before");
-        self.check().and(opened).or_else(|trouble| self.before.write(&before).and(Err(trouble)))
+        let result = self.kill_twice(calls);
+        self.conclude(result)
+    }
+
+    fn kill_twice(&mut self, calls: u64) -> Result<()> {
+        self.live(calls)?;
+        self.disk.kill(&mut self.member, &self.ledger)?;
+        self.open()?;
+        self.member.post(Order::Work)?;
+        self.rest()?;
+        self.disk.kill(&mut self.member, &self.ledger)?;
+        self.disk.cut_all(&mut self.random, &self.ledger)?;
+        self.open()
     }
 
     /// Opens the database, which must succeed, and judges its data.
-    fn open(&self, process: &mut Process) -> Result<()> {
-        process.say("open");
-        match process.answer()? {
-            Some(Word::Opened { index, counts }) => {
-                lock(&self.ledger).judge(index, &counts).map_err(Trouble::new)
-            }
-            answer => Err(Trouble::new(format!("opening ended with {answer:?}"))),
-        }
+    fn open(&mut self) -> Result<()> {
+        self.disk.start(&mut self.member, u64::MAX)?;
+        self.member.send(Order::Survey)?;
+        let (index, counts): (u64, Vec<u64>) = self.member.answer(PATIENCE)?;
+        lock(&self.ledger).judge(index, &counts).map_err(Trouble::new)
     }
 
-    /// Drives a process until it is to be killed.
-    fn live(&mut self, mut process: Process) -> Result<Process> {
-        process.say("open");
-        let is_followed = process.is_followed();
+    /// Starts a process, and drives it until it is to be killed.
+    fn live(&mut self, calls: u64) -> Result<()> {
+        self.disk.start(&mut self.member, calls)?;
+        let is_followed = self.disk.has_cuts();
         if !is_followed && self.random.below(5) == 0 {
+            self.member.post(Order::Survey)?;
             lock(&self.ledger).tally.early += 1;
             sleep(Duration::from_micros(self.random.below(20_000)));
-            return Ok(process);
+            return Ok(());
         }
-        match process.answer()? {
-            Some(Word::Opened { index, counts }) => {
+        self.member.send(Order::Survey)?;
+        match self.member.answer_or_end::<(u64, Vec<u64>)>(PATIENCE)? {
+            Some((index, counts)) => {
                 lock(&self.ledger).judge(index, &counts).map_err(Trouble::new)?;
             }
             None if is_followed => {
                 lock(&self.ledger).tally.early += 1;
-                return Ok(process);
+                return Ok(());
             }
-            answer => {
-                process.kill()?;
-                self.check()?;
-                return Err(Trouble::new(format!("opening ended with {answer:?}")));
-            }
+            None => return Err(Trouble::new("the process ended while it opened the database")),
         }
-        process.say("work");
+        self.member.post(Order::Work)?;
         let most = *self.random.pick(&WORK_US);
         if is_followed {
-            process.wait_for_end(WORK_MAX);
+            self.member.await_end(WORK_MAX);
         } else {
             sleep(Duration::from_micros(self.random.below(most)));
         }
-        Ok(process)
+        Ok(())
+    }
+
+    fn rest(&mut self) -> Result<()> {
+        self.member.send(Order::Rest)?;
+        self.member.answer(PATIENCE)
+    }
+
+    /// Ends a process that is left, whose own error report is more useful than what followed it.
+    fn conclude(&mut self, result: Result<()>) -> Result<()> {
+        let killed = self.member.kill();
+        let result = self.check().and(result).and(killed);
+        result.or_else(|trouble| self.disk.keep_before().and(Err(trouble)))
     }
 
     fn check(&self) -> Result<()> {

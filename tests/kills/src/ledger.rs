@@ -1,7 +1,12 @@
 //! The acknowledged commits, which must survive.
 
 use std::ops::AddAssign;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use quorate_harness::Observer;
+use quorate_harness::protocol::Report;
+
+use crate::node::Acknowledged;
 use crate::record::Record;
 
 /// How far each writer must have come, and no further than one step beyond.
@@ -154,6 +159,21 @@ impl Ledger {
     pub fn check(&self) -> Result<(), String> {
         self.wrong.clone().map_or(Ok(()), Err)
     }
+}
+
+/// Enters the acknowledged steps and the failures of a member's processes in the ledger.
+pub fn observer(ledger: &Arc<Mutex<Ledger>>) -> Observer<Acknowledged> {
+    let ledger = Arc::clone(ledger);
+    Arc::new(move |report| match report {
+        Report::Event(done) => lock(&ledger).acknowledge(done.writer, done.step, done.index),
+        Report::Failed(what) => lock(&ledger).find_wrong(what.clone()),
+        Report::Opened | Report::Answer(_) => {}
+    })
+}
+
+/// Locks a ledger or a record; a thread that panicked left it whole.
+pub fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
+    shared.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -15,12 +15,12 @@
 pub mod alone;
 pub mod cluster;
 pub mod copy;
+pub mod disk;
 pub mod follow;
 pub mod ledger;
 pub mod node;
 #[cfg(feature = "planted-bugs")]
 pub mod planted;
-pub mod process;
 pub mod record;
 pub mod run;
 pub mod work;

@@ -4,8 +4,7 @@
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
-use quorate_kills::node::{self, Setup};
-use quorate_kills::process::Word;
+use quorate_kills::node::Writers;
 use quorate_kills::run::Plan;
 use quorate_kit::Result;
 
@@ -26,18 +25,12 @@ enum Command {
     Prove(quorate_kills::planted::Proof),
     /// One process, driven over standard input.
     #[command(hide = true)]
-    Node(Setup),
+    Node,
 }
 
 fn main() -> ExitCode {
     let result = match Arguments::parse().command {
-        Command::Node(setup) => {
-            quorate_kit::sigpipe::restore_default();
-            node::run(&setup).map(|()| true).or_else(|trouble| {
-                node::say(&Word::Wrong(trouble.to_string()));
-                Ok(false)
-            })
-        }
+        Command::Node => return quorate_harness::node::run::<Writers>(),
         Command::Run(plan) => run(&plan),
         #[cfg(feature = "planted-bugs")]
         Command::Prove(proof) => proof.run(|line| println!("{line}")),

@@ -6,11 +6,12 @@ use std::{fmt, fs};
 use clap::ValueEnum;
 use quorate::Durability;
 use quorate_kit::{Result, Trouble};
+use serde::{Deserialize, Serialize};
 
 use crate::run::{Kind, Trial};
 
 /// A planted bug, by its name in the crate that contains it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
 pub enum Bug {
     /// Commits are acknowledged when they are written.
     AnsweredEarly,

@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::fs;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,6 +14,7 @@ use quorate_kit::{Result, Trouble};
 use crate::alone::Alone;
 use crate::cluster::Cluster;
 use crate::ledger::Tally;
+use crate::node::Team;
 
 /// How often a database is killed before another one begins.
 const CYCLES: u64 = 50;
@@ -122,6 +124,15 @@ impl Trial {
 }
 
 impl Trial {
+    /// These writers, with the trial's mistake.
+    pub(crate) fn team(&self, writers: Range<u32>) -> Team {
+        Team {
+            writers,
+            #[cfg(feature = "planted-bugs")]
+            bug: self.bug,
+        }
+    }
+
     /// A new database for each step at which the first process is killed.
     fn try_steps(&self, folder: &Path, cycles: u64) -> (Tally, Result<()>) {
         let mut tally = Tally::default();

@@ -18,7 +18,7 @@ use quorate::{
     Access, ClusterNodeParams, ClusterParams, CommitError, Database, Dictionary, Durability, Error,
     Isolation, ListenerHandle, Options, Value,
 };
-use quorate_kills::cluster::host;
+use quorate_harness::host;
 use quorate_kit::{eventually, side_by_side, skip};
 
 /// Where a test that was started again finds its disk.

@@ -1,21 +1,21 @@
-//! The processes from the conductor's side: it starts, asks, pauses and kills them, and waits for
-//! them by counting their commits. The clock only limits each wait.
+//! The soak's processes from the conductor's side: it gives them work, waits for them by counting
+//! their commits, and judges their data. The clock only limits each wait.
 
-use std::fs::{self, File};
+use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use quorate_kills::cluster::{host, judge};
-use quorate_kills::ledger::Ledger;
-use quorate_kills::process::{Process, Word, lock};
-use quorate_kit::process::Signal;
+use quorate_harness::protocol::{Command, Request, Role, Setup, Status};
+use quorate_harness::{Conductor, Member, host, this_program};
+use quorate_kills::cluster::judge;
+use quorate_kills::ledger::{Ledger, lock, observer};
+use quorate_kills::node::Order::{Rest, Work};
 use quorate_kit::{Relay, Result, Trouble, retry};
 use serde::de::DeserializeOwned;
-use serde_json::json;
 
-use crate::protocol::{Meter, NODES, Order, Setup, Status};
+use crate::node::Soak;
+use crate::protocol::{Meter, NODES, Order, Schema};
 use crate::schema::Additions;
 
 pub(crate) const ALL: [usize; NODES] = [0, 1, 2];
@@ -25,6 +25,9 @@ pub(crate) const ALL: [usize; NODES] = [0, 1, 2];
 pub(crate) const RELAYED: usize = 1;
 
 const PORT: u16 = 7412;
+
+/// How long a process waits for the nodes, which may have gigabytes to read.
+const CONNECT_MS: u64 = 600_000;
 
 /// Room for an item with two indexes, since records get 65 % of a segment.
 const SEGMENT_BYTES_EACH: u64 = 600;
@@ -51,20 +54,10 @@ pub(crate) struct Place {
     pub(crate) patience: u64,
 }
 
-/// A node, a guest or a worker, running or not.
-#[derive(Debug)]
-pub(crate) struct Seat {
-    /// Changes of these two count from the next start.
-    pub(crate) setup: Setup,
-    pub(crate) program: PathBuf,
-    process: Option<Process>,
-    is_working: bool,
-}
-
 /// See the module. Its processes are killed when it is dropped.
 pub(crate) struct Cluster {
     /// The nodes, and then the guests and the workers.
-    pub(crate) seats: Vec<Seat>,
+    pub(crate) members: Conductor<Soak>,
     /// Breaks a link without root, by holding all its bytes back.
     pub(crate) relay: Option<Relay>,
     /// The number of items whose insertion was acknowledged.
@@ -73,7 +66,8 @@ pub(crate) struct Cluster {
     /// Whether the checked writers run beside the timed ones. Their conflicts would blur timings.
     pub(crate) is_checked: bool,
     ledger: Arc<Mutex<Ledger>>,
-    patience: Duration,
+    /// The parent of the data directories and the logs.
+    directory: PathBuf,
 }
 
 impl Place {
@@ -89,30 +83,23 @@ impl Place {
             fs::create_dir_all(&self.folder).and_then(|()| tempfile::tempdir_in(&self.folder));
         let own = own.map_err(Trouble::doing("making a folder"))?;
         let program = program.map_or_else(this_program, |path| Ok(path.to_owned()))?;
-        let seat = |number: usize| {
-            let setup = Setup {
-                number,
-                addresses: ALL.map(|node| format!("{}:{PORT}", host(node as u8))).to_vec(),
-                listen: None,
-                host: 0,
-                folder: own.path().join(number.to_string()),
-                segment_bytes: (items * SEGMENT_BYTES_EACH + (256 << 20)).min(1 << 40),
-                renames: false,
-                share_folder: None,
-                key: None,
-                former_key: None,
-            };
-            Seat { setup, program: program.clone(), process: None, is_working: false }
-        };
         let mut cluster = Cluster {
-            seats: ALL.map(seat).into(),
+            members: Conductor::new(Vec::new(), Duration::from_secs(self.patience)),
             relay: None,
             items: 0,
             additions: Additions::default(),
             is_checked: true,
             ledger: Arc::default(),
-            patience: Duration::from_secs(self.patience),
+            directory: own.path().to_owned(),
         };
+        // All parameters are the defaults, except for the size of the data and the first wait.
+        let setup = Setup {
+            addresses: ALL.map(|node| format!("{}:{PORT}", host(node as u8))).to_vec(),
+            segment_bytes: (items * SEGMENT_BYTES_EACH + (256 << 20)).min(1 << 40),
+            connect_timeout_ms: Some(CONNECT_MS),
+            ..Setup::default()
+        };
+        ALL.iter().for_each(|_| cluster.push(setup.clone(), &program));
         let result = body(&mut cluster);
         // A process's own error report is more useful than the timeout that followed it.
         let result = cluster.check().and(result);
@@ -121,58 +108,47 @@ impl Place {
     }
 }
 
-pub(crate) fn this_program() -> Result<PathBuf> {
-    std::env::current_exe().map_err(Trouble::doing("finding this program"))
-}
-
 impl Cluster {
     /// Puts a relay in front of a node, before the first start.
     pub(crate) fn relay_link(&mut self) {
-        let behind = self.seats[RELAYED].setup.addresses[RELAYED].clone();
+        let behind = self.members[RELAYED].setup.addresses[RELAYED].clone();
         let relay = self.relay.insert(Relay::to(&behind));
-        self.seats[RELAYED].setup.listen = Some(behind);
-        self.seats.iter_mut().for_each(|seat| seat.setup.addresses[RELAYED] = relay.addr());
+        self.members[RELAYED].setup.listen = Some(behind);
+        self.members.iter_mut().for_each(|it| it.setup.addresses[RELAYED] = relay.addr());
     }
 
     /// Adds the next guest or worker, which is not started yet.
-    pub(crate) fn add_seat(&mut self, program: &Path) {
-        let (number, first) = (self.seats.len(), self.seats[0].setup.clone());
-        let folder = first.folder.with_file_name(number.to_string());
-        let (setup, program) = (Setup { number, folder, ..first }, program.to_owned());
-        self.seats.push(Seat { setup, program, process: None, is_working: false });
+    pub(crate) fn add(&mut self, role: Role, program: &Path) {
+        self.push(Setup { role, ..self.members[0].setup.clone() }, program);
+    }
+
+    fn push(&mut self, setup: Setup<Schema>, program: &Path) {
+        let number = self.members.len();
+        let folder = Some(self.folder(number));
+        let log = Some(self.folder(number).with_extension("log"));
+        let mut member = Member::new(Setup { number, folder, log, ..setup }, program.to_owned());
+        member.observer = Some(observer(&self.ledger));
+        self.members.push(member);
+    }
+
+    /// A node's data directory.
+    pub(crate) fn folder(&self, node: usize) -> PathBuf {
+        self.directory.join(node.to_string())
     }
 
     /// The numbers of all nodes, guests and workers.
     pub(crate) fn everyone(&self) -> Vec<usize> {
-        (0..self.seats.len()).collect()
-    }
-
-    /// Starts the processes that do not run, and waits until their databases are open.
-    pub(crate) fn start(&mut self) -> Result<()> {
-        let mut absent = self.everyone();
-        absent.retain(|number| self.seats[*number].process.is_none());
-        for number in &absent {
-            let seat = &mut self.seats[*number];
-            let log = seat.setup.folder.with_extension("log");
-            let log = File::options().create(true).append(true).open(log);
-            let log = log.map_err(Trouble::doing("opening a log"))?;
-            let mut command = Command::new(&seat.program);
-            command.envs(seat.setup.share_folder.iter().map(|path| ("QUORATE_SHARE_DIR", path)));
-            let mut process = Process::run(command.arg("member").stderr(log), &self.ledger)?;
-            process.say(&json!(seat.setup).to_string());
-            seat.process = Some(process);
-        }
-        absent.into_iter().try_for_each(|number| self.answer(number, "opening"))
+        self.members.everyone()
     }
 
     /// Starts the processes and writers that do not run, and waits until all is well.
     pub(crate) fn work(&mut self) -> Result<()> {
-        self.start()?;
+        self.members.start()?;
         for number in self.everyone() {
-            if !std::mem::replace(&mut self.seats[number].is_working, true) {
+            if !std::mem::replace(&mut self.members[number].has_work, true) {
                 self.tell(number, &Order::Update(Some(self.items)))?;
                 if self.is_checked {
-                    self.process(number).say("work");
+                    self.members[number].post(Order::Checked(Work))?;
                 }
             }
         }
@@ -180,32 +156,13 @@ impl Cluster {
         self.leader().map(drop)
     }
 
-    /// Kills processes at the same moment.
-    pub(crate) fn kill(&mut self, numbers: &[usize]) -> Result<()> {
-        numbers.iter().for_each(|number| self.process(*number).strike());
-        for number in numbers {
-            self.seats[*number].is_working = false;
-            self.seats[*number].process.take().map(Process::kill).transpose()?;
-        }
-        Ok(())
-    }
-
-    pub(crate) fn signal(&mut self, number: usize, signal: Signal) -> Result<()> {
-        self.seats[number].process.as_mut().map_or(Ok(()), |process| process.signal(signal))
-    }
-
-    /// The process id, unless the process was killed.
-    pub(crate) fn id(&self, number: usize) -> Option<u32> {
-        self.seats[number].process.as_ref().map(Process::id)
-    }
-
     /// Ends all faults of the processes and the link, and returns to [`Cluster::work`].
     pub(crate) fn heal(&mut self) -> Result<()> {
         self.relay.iter().for_each(Relay::heal);
         for node in ALL {
-            if self.id(node).is_some() {
-                self.signal(node, Signal::SIGCONT)?;
-                self.tell(node, &Order::DelaySyncs(0))?;
+            if self.members[node].is_alive() {
+                self.members[node].resume()?;
+                self.members.delay_syncs(node, 0)?;
             }
         }
         self.work()
@@ -214,7 +171,7 @@ impl Cluster {
     /// Loads items at the leader.
     pub(crate) fn load(&mut self, items: u64) -> Result<()> {
         let leader = self.leader()?;
-        self.patience += PATIENCE_EACH * u32::try_from(items).unwrap_or(u32::MAX);
+        self.members.patience += PATIENCE_EACH * u32::try_from(items).unwrap_or(u32::MAX);
         self.insert(leader, items, LOAD_EACH).map(drop)
     }
 
@@ -246,12 +203,8 @@ impl Cluster {
 
     /// The leader, once all nodes agree on it and report no problem.
     pub(crate) fn leader(&mut self) -> Result<usize> {
-        self.until("the nodes report problems or different leaders", |cluster| {
-            let all = ALL.into_iter().map(|node| cluster.status(node));
-            let all = all.collect::<Result<Vec<_>>>()?;
-            let agrees = |status: &Status| status.is_sound && status.leader == all[0].leader;
-            Ok(all[0].leader.filter(|_| all.iter().all(agrees)))
-        })
+        self.check()?;
+        self.members.await_leader()
     }
 
     /// Makes a node the leader.
@@ -260,14 +213,16 @@ impl Cluster {
             let leader = cluster.leader()?;
             if leader != node {
                 // A refusal shows in the next round.
-                let _ = cluster.tell(leader, &Order::Lead(node));
+                let lead = Command::Operate(Request::Lead(node as u32), Duration::ZERO);
+                let _ = cluster.members.ask::<()>(leader, lead);
             }
             Ok((leader == node).then_some(()))
         })
     }
 
     pub(crate) fn status(&mut self, node: usize) -> Result<Status> {
-        self.ask(node, &Order::Status)
+        self.check()?;
+        self.members.ask(node, Command::Status)
     }
 
     /// Stops the writers. All processes must then hold the same sound state, with every
@@ -275,10 +230,9 @@ impl Cluster {
     pub(crate) fn judge(&mut self) -> Result<u64> {
         for number in self.everyone() {
             self.tell(number, &Order::Update(None))?;
-            self.seats[number].is_working = false;
+            self.members[number].has_work = false;
         }
-        let running = self.seats.iter_mut().filter_map(|seat| seat.process.as_mut());
-        judge(&mut running.collect::<Vec<_>>(), &self.ledger)?;
+        judge(&mut self.members, Order::Checked(Rest), &self.ledger)?;
         let (found, items): (u64, u64) = (self.ask(0, &Order::Count)?, self.items);
         if found != items {
             return Err(Trouble::new(format!("{items} items were inserted, {found} are there")));
@@ -292,7 +246,7 @@ impl Cluster {
         lack: &str,
         mut attempt: impl FnMut(&mut Cluster) -> Result<Option<T>>,
     ) -> Result<T> {
-        let limit = self.patience;
+        let limit = self.members.patience;
         let found = retry(limit, POLL, || attempt(self).transpose().ok_or(()));
         found.unwrap_or_else(|()| Err(Trouble::new(format!("{lack} for {} s", limit.as_secs()))))
     }
@@ -303,43 +257,10 @@ impl Cluster {
 
     pub(crate) fn ask<T: DeserializeOwned>(&mut self, number: usize, order: &Order) -> Result<T> {
         self.check()?;
-        let line = json!(order).to_string();
-        self.process(number).say(&line);
-        self.answer(number, &line)
-    }
-
-    /// Has all processes carry out an order each at the same time.
-    pub(crate) fn tell_everyone(&mut self, order: impl Fn(usize) -> Order) -> Result<()> {
-        self.check()?;
-        let lines = self.everyone().into_iter().map(|number| json!(order(number)).to_string());
-        let lines: Vec<(usize, String)> = lines.enumerate().collect();
-        lines.iter().for_each(|(number, line)| self.process(*number).say(line));
-        lines.iter().try_for_each(|(number, line)| self.answer(*number, line))
-    }
-
-    fn answer<T: DeserializeOwned>(&mut self, number: usize, doing: &str) -> Result<T> {
-        let patience = self.patience;
-        let why = match self.process(number).answer_within(patience) {
-            Ok(Some(Word::Answer(text))) => {
-                let answer: std::result::Result<T, String> =
-                    serde_json::from_str(&text).map_err(Trouble::doing(&text))?;
-                return answer.map_err(Trouble::doing(&format!("process {number}")));
-            }
-            Ok(Some(word)) => format!("answers `{word}`"),
-            Ok(None) => "has ended".to_owned(),
-            Err(_) => format!("gives no answer in {} s", patience.as_secs()),
-        };
-        // A late answer would be taken for the next one, so nothing can go on.
-        let why = format!("process {number} {why}, at {doing}");
-        lock(&self.ledger).find_wrong(why.clone());
-        Err(Trouble::new(why))
+        self.members.ask(number, order.clone())
     }
 
     fn check(&self) -> Result<()> {
         lock(&self.ledger).check().map_err(Trouble::new)
-    }
-
-    fn process(&mut self, number: usize) -> &mut Process {
-        self.seats[number].process.as_mut().expect("the conductor asks only running processes")
     }
 }

@@ -5,12 +5,11 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use clap::ValueEnum;
-use quorate_kit::process::Signal;
 use quorate_kit::{Relay, Result};
 use quorate_syncs::HANGS_MS;
 
 use crate::cluster::{ALL, Cluster, RELAYED};
-use crate::protocol::{NODES, Order};
+use crate::protocol::NODES;
 use crate::schema::Part;
 use crate::watch::{Figures, Watch};
 
@@ -130,9 +129,9 @@ impl Course<'_> {
             Event::NewField | Event::DropField => self.cluster.toggle(leader, Part::Field),
             Event::NewIndex | Event::DropIndex => self.cluster.toggle(leader, Part::Index),
             Event::Rename => {
-                self.cluster.seats[follower].setup.renames ^= true;
+                self.cluster.members[follower].setup.workload.renames ^= true;
                 self.remark = "the time is the follower's restart".to_owned();
-                self.kill(&[follower]).and_then(|()| self.cluster.start())
+                self.kill(&[follower]).and_then(|()| self.cluster.members.start())
             }
             Event::LargeAtLeader => self.large(leader),
             Event::LargeAtFollower => self.large(follower),
@@ -151,7 +150,7 @@ impl Course<'_> {
                 self.cluster.work()
             }
             Event::KilledLeader => self.depose(),
-            Event::KilledAll => self.kill(&ALL).and_then(|()| self.cluster.start()),
+            Event::KilledAll => self.kill(&ALL).and_then(|()| self.cluster.members.start()),
         }
     }
 
@@ -168,8 +167,7 @@ impl Course<'_> {
     }
 
     fn slow_syncs(&mut self) -> Result<()> {
-        let order = Order::DelaySyncs(SLOW_SYNC_MS);
-        ALL.into_iter().try_for_each(|node| self.cluster.tell(node, &order))
+        ALL.into_iter().try_for_each(|node| self.cluster.members.delay_syncs(node, SLOW_SYNC_MS))
     }
 
     /// Kills the leader, and waits until the others follow a new one.
@@ -186,7 +184,7 @@ impl Course<'_> {
 
     fn hang(&mut self, node: usize) -> Result<()> {
         let (other, start) = ((node + 1) % NODES, Instant::now());
-        self.cluster.tell(node, &Order::DelaySyncs(HANGS_MS))?;
+        self.cluster.members.delay_syncs(node, HANGS_MS)?;
         self.cluster.until("the status does not name the disk that hangs", |cluster| {
             Ok(cluster.status(other)?.bad_disks.contains(&node).then_some(()))
         })?;
@@ -196,16 +194,16 @@ impl Course<'_> {
 
     /// The node goes on within the event, because its return must not start an election either.
     fn pause(&mut self, node: usize) -> Result<()> {
-        self.cluster.signal(node, Signal::SIGSTOP)?;
+        self.cluster.members[node].pause()?;
         self.running.retain(|other| *other != node);
         self.hold()?;
-        self.cluster.signal(node, Signal::SIGCONT)?;
+        self.cluster.members[node].resume()?;
         self.cluster.progress(&ALL)
     }
 
     fn kill(&mut self, nodes: &[usize]) -> Result<()> {
         self.running.retain(|node| !nodes.contains(node));
-        self.cluster.kill(nodes)
+        self.cluster.members.kill(nodes)
     }
 }
 

@@ -3,9 +3,9 @@
 //! ```text
 //!   soak, stalls, upgrade      choose events, and judge or print their outcomes
 //!   event, schema, watch       one event, and the measurements around it
-//!   cluster                    the processes: start, ask, pause, kill, cut
-//!   ---- protocol: lines on standard input and output ----
-//!   member, items, syncs       one process: the product, its writers, its slow disk
+//!   cluster                    the processes, their load and their judge
+//!   ---- protocol: the workload's commands, through quorate-harness ----
+//!   node, items                one process's workload: its writers, and SQL
 //!   recent                     its workers, SQLite file, expiry and keys
 //! ```
 //!
@@ -17,7 +17,7 @@
 mod cluster;
 mod event;
 mod items;
-mod member;
+mod node;
 mod protocol;
 #[cfg(feature = "since-7988771f")]
 mod recent;
@@ -30,8 +30,6 @@ mod watch;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
-use quorate_kills::node::say;
-use quorate_kills::process::Word;
 
 /// Clusters with much data, slow disks and schema changes.
 #[derive(Parser)]
@@ -51,7 +49,7 @@ enum Command {
     Upgrade(upgrade::Plan),
     /// One process, driven over standard input.
     #[command(hide = true)]
-    Member,
+    Node,
     /// Prints whether the library has workers, SQLite files, expiry and encryption.
     #[command(hide = true)]
     IsRecent,
@@ -73,9 +71,7 @@ fn main() -> ExitCode {
             print!("{}", cfg!(feature = "since-05df981c"));
             Ok(())
         }
-        Command::Member => {
-            member::run().inspect_err(|trouble| say(&Word::Wrong(trouble.to_string())))
-        }
+        Command::Node => return quorate_harness::node::run::<node::Soak>(),
     };
     match result {
         Ok(()) => ExitCode::SUCCESS,

@@ -1,9 +1,9 @@
-//! The messages between the conductor and a process, as JSON, one a line. The first line is the
-//! [`Setup`]. The commands of the kill tests' writers are plain words between these lines.
+//! The soak's part of the messages between the conductor and a process, and the processes' numbers.
 
 use std::ops::Range;
 use std::path::PathBuf;
 
+use quorate_harness::protocol::KeyByte;
 use serde::{Deserialize, Serialize};
 
 /// A cluster's nodes, which are the processes with the lowest numbers.
@@ -17,31 +17,14 @@ pub(crate) const WORKERS: [usize; 2] = [NODES + 2, NODES + 3];
 
 pub(crate) const PROCESSES_MAX: usize = NODES + GUESTS.len() + WORKERS.len();
 
-/// A key for encryption, as the byte of which it consists.
-pub(crate) type KeyByte = u8;
-
-/// The database that a process opens. Answered by `()` once it is open.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Setup {
-    pub(crate) number: usize,
-    /// The addresses of all nodes.
-    pub(crate) addresses: Vec<String>,
-    /// Where a node listens, if the others reach it through a relay.
-    pub(crate) listen: Option<String>,
-    /// The node that a guest visits first, or that a worker attaches to.
-    pub(crate) host: usize,
-    pub(crate) folder: PathBuf,
-    pub(crate) segment_bytes: u64,
-    /// Whether the program's schema renames a field of the large class.
+/// The schema of a process's application. A node with workers also has a class that expires.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Schema {
+    /// Whether it renames a field of the large class.
     pub(crate) renames: bool,
-    /// Where nodes and workers meet. With it, the schema also has a class that expires.
-    pub(crate) share_folder: Option<PathBuf>,
-    /// The key of a node's folder, and its former key.
-    pub(crate) key: Option<KeyByte>,
-    pub(crate) former_key: Option<KeyByte>,
 }
 
-/// A command. Its answer is a `Result` with the value named here, or with an error's text.
+/// A command. Its answer is the value named here, or none.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum Order {
     /// Insert the items with these keys, in transactions of `each`. Answered by the number of
@@ -60,17 +43,13 @@ pub(crate) enum Order {
     Meter,
     /// Forget the meter's longest times.
     ResetMeter,
-    /// Answered by a [`Status`].
-    Status,
     /// Run a statement on fresh data. Answered by its first value, if that is a number.
     Sql(String),
     /// Run a query as a current read. Answered by its first value, and by whether the process had a
     /// lease. It needs the feature `since-05df981c`.
     CurrentSql(String),
-    /// Hand the lead to this node.
-    Lead(usize),
-    /// Delay each sync by this many milliseconds, also the syncs that wait already.
-    DelaySyncs(u64),
+    /// A command for the checked writer.
+    Checked(quorate_kills::node::Order),
     Recent(RecentOrder),
 }
 
@@ -102,17 +81,4 @@ pub(crate) struct Meter {
     pub(crate) stall_ms: u64,
     /// The longest time that the real disk took for a sync.
     pub(crate) sync_ms: u64,
-}
-
-/// A node's view of its cluster.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Status {
-    pub(crate) term: u64,
-    pub(crate) leader: Option<usize>,
-    /// Whether all nodes vote, are connected and report their health, and nothing is wrong.
-    pub(crate) is_sound: bool,
-    /// The nodes whose disks the status names as a problem.
-    pub(crate) bad_disks: Vec<usize>,
-    pub(crate) images_sent: u64,
-    pub(crate) images_installed: u64,
 }

@@ -1,5 +1,5 @@
-//! The part of a process that needs the library of 7988771f or a later one: workers, a SQLite file,
-//! expiry and keys. No other module may call functions that ba5ed12 lacks.
+//! The part of a process that needs the library of 7988771f or a later one: workers, a SQLite file
+//! and keys. No other module may call functions that ba5ed12 lacks.
 
 use std::fs::File;
 use std::ops::Range;
@@ -7,16 +7,15 @@ use std::path::Path;
 use std::thread;
 use std::time::Duration;
 
-use quorate::{
-    AttachError, AttachOptions, Backup, Database, Dictionary, Durability, Key, Options,
-    RestoreError,
-};
+use quorate::{AttachError, AttachOptions, Backup, Database, Key, Options, RestoreError};
+use quorate_harness::protocol::KeyByte;
+use quorate_harness::shared_name;
 use quorate_kit::{Result, Trouble};
 use quorate_sqlite::Files;
 use quorate_sqlite::rusqlite::{self, Connection, ErrorCode};
 use serde_json::{Value, json};
 
-use crate::protocol::{KeyByte, RecentOrder, Setup};
+use crate::protocol::RecentOrder;
 
 /// How long a worker waits for its owner, which may be starting too.
 const OWNER_WAIT: Duration = Duration::from_secs(600);
@@ -26,32 +25,6 @@ const PAUSE: Duration = Duration::from_millis(20);
 
 /// A row's text follows from its key, and takes more than a page.
 const TEXT: &str = "printf('%.*c', 5000 + key, char(65 + key % 26))";
-
-/// Adds the keys, the sharing and the expiring class that the setup asks for.
-pub(crate) fn equip(
-    setup: &Setup,
-    mut dictionary: Dictionary,
-    mut options: Options,
-) -> Result<(Dictionary, Options)> {
-    if let Some(byte) = setup.key {
-        let disk = Durability::sync(&setup.folder).with_key(key(byte));
-        options = options.durable(match setup.former_key {
-            Some(former) => disk.with_former_key(key(former)),
-            None => disk,
-        });
-    }
-    if setup.share_folder.is_some() {
-        options = options.shared(&owner(setup.number));
-        let brief = "class Brief { unsigned<8> number; TTL_clock_time 1 sec; };";
-        dictionary = dictionary.including(brief).map_err(Trouble::doing("the classes"))?;
-    }
-    Ok((dictionary, options))
-}
-
-/// Makes this process a worker of a node.
-pub(crate) fn attach(node: usize) -> std::result::Result<Database, AttachError> {
-    Database::attach(&owner(node), AttachOptions::default().with_wait(OWNER_WAIT))
-}
 
 pub(crate) fn obey(database: &Database, order: RecentOrder) -> Result<Value> {
     Ok(match order {
@@ -76,8 +49,8 @@ pub(crate) fn obey(database: &Database, order: RecentOrder) -> Result<Value> {
     })
 }
 
-fn owner(node: usize) -> String {
-    format!("node{node}")
+fn attach(node: usize) -> std::result::Result<Database, AttachError> {
+    Database::attach(&shared_name(node), AttachOptions::default().with_wait(OWNER_WAIT))
 }
 
 fn key(byte: KeyByte) -> Key {

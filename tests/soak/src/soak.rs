@@ -53,7 +53,7 @@ impl Plan {
         let room = records + 2 * TRIES * self.rounds * items::most_in(large_mib);
         self.place.with_cluster(None, room, |cluster| {
             cluster.relay_link();
-            cluster.start()?;
+            cluster.members.start()?;
             cluster.load(records)?;
             println!("{records} records\n{:<18} {HEAD}", "event");
             let mut failed = Vec::new();

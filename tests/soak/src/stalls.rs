@@ -60,7 +60,7 @@ impl Plan {
             if events.contains(&Event::BrokenLink) {
                 cluster.relay_link();
             }
-            cluster.start()?;
+            cluster.members.start()?;
             println!("\n{records} records of {ITEM_BYTES} bytes");
             if records == self.records {
                 load_and_restart(cluster, records)?;
@@ -92,9 +92,9 @@ fn load_and_restart(cluster: &mut Cluster, records: u64) -> Result<()> {
     let follower = [(cluster.leader()? + 1) % ALL.len()];
     for (which, nodes) in [("a follower", &follower[..]), ("all three nodes", &ALL)] {
         written_at_rest(cluster)?;
-        cluster.kill(nodes)?;
+        cluster.members.kill(nodes)?;
         let start = Instant::now();
-        cluster.start()?;
+        cluster.members.start()?;
         println!("restart of {which}: {:.2} s", start.elapsed().as_secs_f64());
     }
     written_at_rest(cluster).map(drop) // the start has made a checkpoint due

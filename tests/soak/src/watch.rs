@@ -106,7 +106,9 @@ fn each(mut figure: impl FnMut(usize) -> Result<u64>) -> Result<[u64; NODES]> {
 }
 
 fn of_process(cluster: &Cluster, node: usize, file: &str) -> Result<String> {
-    let id = cluster.id(node).ok_or_else(|| Trouble::new(format!("node {node} does not run")))?;
+    let id = cluster.members[node]
+        .id()
+        .ok_or_else(|| Trouble::new(format!("node {node} does not run")))?;
     Ok(format!("/proc/{id}/{file}"))
 }
 

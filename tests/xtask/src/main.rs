@@ -256,9 +256,9 @@ fn kills(args: &[String]) -> Result<(), String> {
     forward(&command, args)
 }
 
-/// Builds the same program at another commit, in a work tree of its own, for half of the nodes.
+/// Builds the same program with the library of another commit, for half of the nodes.
 fn kills_beside(commit: &str, args: &[String]) -> Result<(), String> {
-    let other = release::build(&release::tree(commit)?, "quorate-kills")?;
+    let other = soak::build_at("quorate-kills", commit)?;
     let run = ["run", "--release", "--package", "quorate-kills", "--", "run", "--only", "cluster"];
     forward(&[&run[..], &["--beside", &other]].concat(), args)
 }

@@ -51,14 +51,6 @@ pub(crate) fn tree(commit: &str) -> Result<PathBuf, String> {
     Ok(tree)
 }
 
-/// Builds a package in that tree, and returns the path of the program of the same name.
-pub(crate) fn build(tree: &Path, package: &str) -> Result<String, String> {
-    let built = tree.join("target");
-    let mut build = process::cargo(&["build", "--release", "--package", package]);
-    process::run(build.current_dir(tree).arg("--target-dir").arg(&built))?;
-    text_of(built.join("release").join(package))
-}
-
 /// Builds today's `package` with `features` and the library of `commit`, and returns its path.
 pub(crate) fn build_with(commit: &str, package: &str, features: &[&str]) -> Result<String, String> {
     let (tree, name) = (tree(commit)?, format!("{package}-{}", hash(commit)?));

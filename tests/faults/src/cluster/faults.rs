@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
-use quorate_kit::process::Signal;
+use quorate_harness::Member;
+use quorate_harness::protocol::Command;
 
 use super::Cluster;
-use crate::processes::NodeProcess;
-use crate::protocol::{Command, Report};
+use crate::protocol::Order;
 use crate::relay;
 use crate::{Result, Trouble};
 
@@ -18,9 +18,7 @@ impl Cluster {
     ///
     /// If the system refuses.
     pub fn kill(&mut self, node: usize) -> Result<()> {
-        let place = &mut self.nodes[node];
-        (place.ready, place.stopped) = (false, false);
-        place.process.take().map_or(Ok(()), NodeProcess::kill)
+        self.nodes[node].kill()
     }
 
     /// Stops the node's process, as SIGSTOP does.
@@ -29,8 +27,7 @@ impl Cluster {
     ///
     /// If the system refuses.
     pub fn stop(&mut self, node: usize) -> Result<()> {
-        self.nodes[node].stopped = true;
-        self.nodes[node].process.as_mut().map_or(Ok(()), |p| p.signal(Signal::SIGSTOP))
+        self.nodes[node].pause()
     }
 
     /// Lets a stopped process go on.
@@ -39,8 +36,7 @@ impl Cluster {
     ///
     /// If the system refuses.
     pub fn resume(&mut self, node: usize) -> Result<()> {
-        self.nodes[node].stopped = false;
-        self.nodes[node].process.as_mut().map_or(Ok(()), |p| p.signal(Signal::SIGCONT))
+        self.nodes[node].resume()
     }
 
     /// Starts a new process of a node that was killed. It need not come up yet.
@@ -49,8 +45,9 @@ impl Cluster {
     ///
     /// If it cannot be started.
     pub fn restart(&mut self, node: usize) -> Result<()> {
-        assert!(self.nodes[node].process.is_none(), "node {node} is running");
-        self.launch(node)
+        assert!(!self.is_alive(node), "node {node} is running");
+        self.nodes[node] = self.spawn(node, node)?;
+        Ok(())
     }
 
     /// Starts a second process of the last node, which is the only node that no other node dials.
@@ -72,7 +69,7 @@ impl Cluster {
     /// If it failed.
     pub fn is_twin_ready(&mut self) -> Result<bool> {
         let twin = self.twin.as_mut().ok_or_else(|| Trouble::new("there is no twin"))?;
-        Ok(twin.answer()? == Some(Report::Ready))
+        twin.check().map(|()| twin.is_open())
     }
 
     /// Waits until the twin is a member. From then on the twin is the last node. The replaced
@@ -84,13 +81,10 @@ impl Cluster {
     pub fn await_takeover(&mut self) -> Result<()> {
         self.until("the twin did not become a member", |it| Ok(it.is_twin_ready()?.then_some(())))?;
         let node = self.size() - 1;
-        let place = &mut self.nodes[node];
-        self.ousted = std::mem::replace(&mut place.process, self.twin.take());
-        (place.ready, place.stopped) = (true, false);
-        if let Some(work) = self.work.clone() {
-            self.send(node, &Command::Work(work))?;
-        }
-        self.ousted.as_mut().map_or(Ok(()), |process| process.signal(Signal::SIGCONT))
+        let twin = self.twin.take().expect("it has become a member");
+        self.ousted = Some(std::mem::replace(&mut self.nodes[node], twin));
+        self.give_work(node)?;
+        self.ousted.as_mut().map_or(Ok(()), Member::resume)
     }
 
     /// Has the node begin a commit that fills several packets.
@@ -99,7 +93,7 @@ impl Cluster {
     ///
     /// If the node is dead.
     pub fn commit_large(&mut self, node: usize) -> Result<()> {
-        self.send(node, &Command::CommitLarge)
+        self.nodes[node].post(Order::CommitLarge)
     }
 
     /// Lets each sync of the node take this many milliseconds longer.
@@ -108,7 +102,7 @@ impl Cluster {
     ///
     /// If the node is dead.
     pub fn delay_syncs(&mut self, node: usize, ms: u64) -> Result<()> {
-        self.send(node, &Command::DelaySyncs { ms })
+        self.nodes[node].post(Command::DelaySyncs(ms))
     }
 
     /// Delays all packets to and from the node.
@@ -143,9 +137,7 @@ impl Cluster {
         self.start_arbiter()?;
         for node in 0..self.size() {
             self.undelay(node)?;
-            if self.nodes[node].stopped {
-                self.resume(node)?;
-            }
+            self.resume(node)?;
             if !self.is_alive(node) {
                 self.restart(node)?;
             }

@@ -5,20 +5,22 @@ mod faults;
 mod operators;
 mod workers;
 
-use std::fs::{self, DirBuilder, File};
+use std::fs::{self, DirBuilder};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use quorate_harness::protocol::{Role, State};
+use quorate_harness::{Conductor, Member, this_program};
 use quorate_kit::process::Process;
 use quorate_kit::{PATIENCE, poll};
 use tempfile::TempDir;
 
 use crate::history::{self, Operation};
 use crate::lab::{self, Lab};
-use crate::processes::NodeProcess;
-use crate::protocol::{Command, Flaw, Report, Setup, Work};
+use crate::node::Clients;
+use crate::protocol::{Flaw, Life, Order, Setup, Work};
 use crate::{Result, Trouble, judge};
 
 /// The port that all nodes listen at.
@@ -27,8 +29,7 @@ const PORT: u16 = 7_400;
 /// The variable that names an earlier build of this program, to mix two releases in one cluster.
 const EARLIER_VARIABLE: &str = "QUORATE_EARLIER";
 
-/// The variable that names the folder in which nodes and their workers meet.
-const SHARE_VARIABLE: &str = "QUORATE_SHARE_DIR";
+const SEGMENT_BYTES: u64 = 1 << 30;
 
 const STEP: Duration = Duration::from_millis(1);
 
@@ -63,40 +64,23 @@ pub enum Storage {
 /// Running nodes, and their current faults.
 ///
 /// The fields are in drop order: processes, then their network, then their files.
-#[derive(Debug)]
 pub struct Cluster {
-    nodes: Vec<Place>,
+    nodes: Conductor<Clients>,
+    /// By node: how many processes it has had.
+    lives: Vec<usize>,
     /// A second process of the last node, elsewhere on the network.
-    twin: Option<NodeProcess>,
+    twin: Option<Member<Clients>>,
     /// The last node's first process, after the twin replaced it.
-    ousted: Option<NodeProcess>,
+    ousted: Option<Member<Clients>>,
     /// By node; empty until [`Cluster::read_current`].
-    workers: Vec<NodeProcess>,
+    workers: Vec<Member<Clients>>,
     /// Of a pair, unless it was killed.
-    arbiter: Option<NodeProcess>,
+    arbiter: Option<Member<Clients>>,
     relays: Vec<Option<Process>>,
     lab: Lab,
     options: Options,
     work: Option<Work>,
     directory: TempDir,
-}
-
-#[derive(Debug, Default)]
-struct Place {
-    process: Option<NodeProcess>,
-    stopped: bool,
-    /// Whether the node has reported that it is a member.
-    ready: bool,
-    lives: usize,
-}
-
-/// All nodes agree.
-#[derive(Clone, Debug)]
-pub struct Agreement {
-    /// The log index at which the states were compared.
-    pub index: u64,
-    /// The hash of the common state.
-    pub state_hash: String,
 }
 
 impl Cluster {
@@ -112,7 +96,8 @@ impl Cluster {
             .map_err(Trouble::doing("making a directory"))?;
         let lab = Lab::build(options.nodes + 1)?; // a place for a twin or an arbiter
         let mut cluster = Self {
-            nodes: (0..options.nodes).map(|_| Place::default()).collect(),
+            nodes: Conductor::new(Vec::new(), PATIENCE),
+            lives: vec![0; options.nodes],
             twin: None,
             ousted: None,
             workers: Vec::new(),
@@ -127,7 +112,8 @@ impl Cluster {
         made.map_err(Trouble::doing("making a directory"))?;
         cluster.start_arbiter()?;
         for node in 0..cluster.size() {
-            cluster.launch(node)?;
+            let member = cluster.spawn(node, node)?;
+            cluster.nodes.push(member);
         }
         for node in 0..cluster.size() {
             cluster.await_ready(node)?;
@@ -138,7 +124,7 @@ impl Cluster {
 
     /// How many nodes there are, dead ones included.
     pub fn size(&self) -> usize {
-        self.nodes.len()
+        self.lives.len()
     }
 
     /// The network.
@@ -164,9 +150,8 @@ impl Cluster {
     ///
     /// If it cannot be committed.
     pub fn work(&mut self, work: &Work) -> Result<()> {
-        self.send(0, &Command::Prepare(work.clone()))?;
-        let index = self.await_done(0)?;
-        self.await_state(index)?;
+        let index = self.nodes.ask(0, Order::Prepare(work.clone()))?;
+        self.nodes.await_state(index)?;
         self.go_on(work)
     }
 
@@ -177,10 +162,7 @@ impl Cluster {
     /// If a node is gone.
     pub fn go_on(&mut self, work: &Work) -> Result<()> {
         self.work = Some(work.clone());
-        for node in 0..self.size() {
-            self.send(node, &Command::Work(work.clone()))?;
-        }
-        Ok(())
+        self.nodes.iter_mut().try_for_each(|node| node.post(Order::Work(work.clone())))
     }
 
     /// Waits until each of these nodes has acknowledged an operation that began after this call.
@@ -189,10 +171,7 @@ impl Cluster {
     ///
     /// If a node does not, which means that it is stuck.
     pub fn await_progress(&mut self, nodes: &[usize]) -> Result<()> {
-        for node in nodes {
-            self.send(*node, &Command::Progress)?;
-        }
-        nodes.iter().try_for_each(|node| self.await_done(*node).map(|_| ()))
+        self.nodes.ask_each::<u64, _>(nodes, |_| Order::Progress).map(drop)
     }
 
     /// Lets the clients rest, and one more on each node read all data. Returns the whole history.
@@ -203,10 +182,7 @@ impl Cluster {
     pub fn finish(&mut self) -> Result<Vec<Operation>> {
         self.rest()?;
         let lists = judge::lists(&self.history()?);
-        for node in 0..self.size() {
-            self.send(node, &Command::Audit { lists: lists.clone() })?;
-        }
-        (0..self.size()).try_for_each(|node| self.await_done(node).map(|_| ()))?;
+        self.nodes.ask_each::<u64, _>(&self.nodes.everyone(), |_| Order::Audit(lists.clone()))?;
         self.rest()?;
         self.history()
     }
@@ -217,17 +193,11 @@ impl Cluster {
     /// # Errors
     ///
     /// If they do not come to rest, or their states differ.
-    pub fn rest(&mut self) -> Result<Agreement> {
+    pub fn rest(&mut self) -> Result<State> {
         self.work = None;
         self.ousted = None;
-        for node in 0..self.size() {
-            self.send(node, &Command::Rest)?;
-        }
-        let mut newest = 0;
-        for node in 0..self.size() {
-            newest = newest.max(self.await_done(node)?);
-        }
-        self.await_state(newest)
+        let indexes: Vec<u64> = self.nodes.ask_each(&self.nodes.everyone(), |_| Order::Rest)?;
+        self.nodes.await_state(indexes.into_iter().max().unwrap_or(0))
     }
 
     /// All operations that clients have recorded so far.
@@ -241,16 +211,14 @@ impl Cluster {
 
     /// The leader of the newest term that a running node reports.
     pub fn leader(&self) -> Option<usize> {
-        let running = self.nodes.iter().filter(|place| !place.stopped);
-        let statuses = running.filter_map(|place| place.process.as_ref()?.status());
-        let (leader, _) = statuses.max_by_key(|(leader, term)| (*term, leader.is_some()))?;
-        leader
+        let views =
+            self.nodes.iter().filter(|node| !node.is_paused()).filter_map(Member::last_event);
+        views.max_by_key(|view| (view.term, view.leader.is_some()))?.leader
     }
 
     /// The newest term that a node reports.
     pub fn term(&self) -> u64 {
-        let statuses = self.nodes.iter().filter_map(|place| place.process.as_ref()?.status());
-        statuses.map(|(_, term)| term).max().unwrap_or(0)
+        self.nodes.iter().filter_map(Member::last_event).map(|view| view.term).max().unwrap_or(0)
     }
 
     /// Waits for a leader that a majority of nodes follows.
@@ -267,17 +235,17 @@ impl Cluster {
 
     /// Whether the node's process is there.
     pub fn is_alive(&self, node: usize) -> bool {
-        self.nodes[node].process.is_some()
+        self.nodes[node].is_alive()
     }
 
     /// Whether the node has been a member since its process started.
     pub fn is_ready(&self, node: usize) -> bool {
-        self.nodes[node].ready
+        self.nodes[node].has_work
     }
 
     /// Whether the node's process is stopped.
     pub fn is_stopped(&self, node: usize) -> bool {
-        self.nodes[node].stopped
+        self.nodes[node].is_paused()
     }
 
     /// Lets time pass, and monitors the nodes meanwhile.
@@ -302,7 +270,7 @@ impl Cluster {
     pub fn await_ready(&mut self, node: usize) -> Result<()> {
         self.until(&format!("node {node} did not become a member"), |cluster| {
             cluster.look_after()?;
-            Ok(cluster.nodes[node].ready.then_some(()))
+            Ok(cluster.nodes[node].has_work.then_some(()))
         })
     }
 
@@ -317,78 +285,72 @@ impl Cluster {
 
     /// Gives the work to nodes that have become members, and detects failed nodes.
     fn look_after(&mut self) -> Result<()> {
+        self.nodes.check()?;
         for node in 0..self.size() {
-            let place = &mut self.nodes[node];
-            let Some(process) = &mut place.process else { continue };
-            if place.ready {
-                process.check().map_err(|trouble| about(node, &trouble))?;
-                continue;
-            }
-            match process.answer().map_err(|trouble| about(node, &trouble))? {
-                Some(Report::Ready) => place.ready = true,
-                Some(other) => return Err(Trouble::new(format!("node {node} said {other:?}"))),
-                None => continue,
-            }
-            if let Some(work) = self.work.clone() {
-                self.send(node, &Command::Work(work))?;
-            }
-            if !self.workers.is_empty() {
-                self.send(node, &Command::ReadCurrent)?;
+            if !self.is_ready(node) && self.nodes[node].is_open() {
+                self.give_work(node)?;
             }
         }
-        self.check_arbiter()?;
-        self.check_workers()
+        self.arbiter.iter_mut().chain(&mut self.workers).try_for_each(Member::check)
     }
 
-    fn launch(&mut self, node: usize) -> Result<()> {
-        let process = self.spawn(node, node)?;
-        let place = &mut self.nodes[node];
-        place.process = Some(process);
-        (place.ready, place.stopped) = (false, false);
-        Ok(())
+    /// Gives a new process the work that the others have.
+    fn give_work(&mut self, node: usize) -> Result<()> {
+        self.nodes[node].has_work = true;
+        if let Some(work) = self.work.clone() {
+            self.nodes[node].post(Order::Work(work))?;
+        }
+        if self.workers.is_empty() { Ok(()) } else { self.nodes[node].post(Order::ReadCurrent) }
     }
 
     /// Starts a process of a node at a place of the network.
-    fn spawn(&mut self, node: usize, at: usize) -> Result<NodeProcess> {
-        let life = self.nodes[node].lives;
-        self.nodes[node].lives += 1;
+    fn spawn(&mut self, node: usize, at: usize) -> Result<Member<Clients>> {
+        let life = self.lives[node];
+        self.lives[node] += 1;
         let ahead_s = if self.options.clocks_apart { 3_600 * (1 + 10 * node + life) } else { 0 };
-        let setup = self.setup(node, life, ahead_s);
+        let mut setup = self.setup(node, Role::Node, &format!("{node}-{life}"));
+        setup.workload.life = life;
+        setup.workload.clock_ahead_ns = ahead_s as i64 * 1_000_000_000;
         // Every other life runs the earlier build, so each node alternates between the two.
         let earlier = std::env::var_os(EARLIER_VARIABLE).filter(|_| (node + life) % 2 == 1);
-        let this = match earlier {
-            Some(earlier) => earlier.into(),
-            None => std::env::current_exe().map_err(Trouble::doing("finding this program"))?,
-        };
-        let mut program = if self.options.clocks_apart {
+        let this = earlier.map_or_else(this_program, |earlier| Ok(earlier.into()))?;
+        let program = if self.options.clocks_apart {
             let mut program = self.lab.command(at, Path::new("unshare"));
-            program.args(["--time", "--monotonic", &ahead_s.to_string(), "--"]).arg(this);
+            program.args(["--time", "--monotonic", &ahead_s.to_string(), "--"]).arg(&this);
             program
         } else {
             self.lab.command(at, &this)
         };
-        program.arg("node").env(SHARE_VARIABLE, self.share_folder());
-        let log = self.directory.path().join(format!("{node}-{life}.log"));
-        let log = File::create(log).map_err(Trouble::doing("making a log"))?;
-        NodeProcess::start(program, &setup, log)
+        let mut member = Member::new(setup, this);
+        member.start_by(program, None)?;
+        Ok(member)
     }
 
-    fn setup(&self, node: usize, life: usize, ahead_s: usize) -> Setup {
+    /// `name` is that of the process's log.
+    fn setup(&self, node: usize, role: Role, name: &str) -> Setup {
         let addresses = (0..self.size()).map(|node| format!("{}:{PORT}", lab::address(node)));
         let has_disk = self.options.storage == Storage::Disk;
         Setup {
-            node,
-            life,
+            number: node,
+            role,
+            host: node,
             addresses: addresses.collect(),
-            connect_timeout_ms: 2 * PATIENCE.as_millis() as u64,
-            commit_limit_ms: self.options.commit_limit_ms,
-            directory: self.directory.path().to_owned(),
-            clock_ahead_ns: ahead_s as i64 * 1_000_000_000,
-            conductor_ns: history::now_ns(),
-            flaw: self.options.flaw,
-            has_worker: self.options.has_workers,
             arbiter: self.options.is_pair.then(|| format!("{}:{PORT}", lab::address(self.size()))),
-            folder: has_disk.then(|| self.directory.path().join(format!("{node}-data"))),
+            is_insecure: true,
+            folder: has_disk.then(|| self.directory().join(format!("{node}-data"))),
+            segment_bytes: SEGMENT_BYTES,
+            share_folder: self.options.has_workers.then(|| self.share_folder()),
+            connect_timeout_ms: Some(2 * PATIENCE.as_millis() as u64),
+            connect_interval_ms: Some(200),
+            commit_limit_ms: Some(self.options.commit_limit_ms),
+            log: Some(self.directory().join(format!("{name}.log"))),
+            workload: Life {
+                directory: self.directory().to_owned(),
+                conductor_ns: history::now_ns(),
+                flaw: self.options.flaw,
+                ..Life::default()
+            },
+            ..Setup::default()
         }
     }
 
@@ -396,59 +358,11 @@ impl Cluster {
         self.directory.path().join("share")
     }
 
-    fn send(&mut self, node: usize, command: &Command) -> Result<()> {
-        let process = self.nodes[node].process.as_mut();
-        let process = process.ok_or_else(|| Trouble::new(format!("node {node} is dead")))?;
-        process.send(command).map_err(|trouble| about(node, &trouble))
-    }
-
-    fn await_answer(&mut self, node: usize) -> Result<Report> {
-        self.until(&format!("node {node} does not answer"), |cluster| {
-            let process = cluster.nodes[node].process.as_mut();
-            let process = process.ok_or_else(|| Trouble::new(format!("node {node} is dead")))?;
-            process.answer().map_err(|trouble| about(node, &trouble))
-        })
-    }
-
-    /// Waits until the node has carried out its command, and returns its visible log index.
-    fn await_done(&mut self, node: usize) -> Result<u64> {
-        match self.await_answer(node)? {
-            Report::Done { index } => Ok(index),
-            other => Err(Trouble::new(format!("node {node} said {other:?}"))),
-        }
-    }
-
-    /// Waits until all nodes have applied the log index, and compares their states. A commit in
-    /// doubt can still land meanwhile, so the nodes are asked until all report the same log index.
-    fn await_state(&mut self, index: u64) -> Result<Agreement> {
-        let deadline = Instant::now() + PATIENCE;
-        let mut index = index;
-        loop {
-            for node in 0..self.size() {
-                self.send(node, &Command::Reach { index })?;
-            }
-            let mut states = Vec::new();
-            for node in 0..self.size() {
-                match self.await_answer(node)? {
-                    Report::Reached { index, state_hash } => states.push((index, state_hash)),
-                    other => return Err(Trouble::new(format!("node {node} said {other:?}"))),
-                }
-            }
-            index = states.iter().map(|(index, _)| *index).max().unwrap_or(index);
-            if states.iter().all(|(at, _)| *at == index) {
-                return agreement(&states);
-            }
-            if Instant::now() > deadline {
-                return Err(Trouble::new(format!("the nodes do not come to rest: {states:?}")));
-            }
-        }
-    }
-
     /// Whether a majority follows this node.
     fn follow(&self, leader: usize) -> bool {
-        let follows = |place: &&Place| {
-            let status = place.process.as_ref().and_then(NodeProcess::status);
-            !place.stopped && place.ready && status.is_some_and(|(who, _)| who == Some(leader))
+        let follows = |node: &&Member<Clients>| {
+            let view = node.last_event().filter(|_| !node.is_paused() && node.has_work);
+            view.is_some_and(|view| view.leader == Some(leader))
         };
         2 * self.nodes.iter().filter(follows).count() > self.size()
     }
@@ -456,8 +370,8 @@ impl Cluster {
     /// The end of each node's log file, for people.
     pub fn last_words(&self) -> String {
         let mut text = String::new();
-        for (node, place) in self.nodes.iter().enumerate() {
-            let life = place.lives.saturating_sub(1);
+        for (node, lives) in self.lives.iter().enumerate() {
+            let life = lives.saturating_sub(1);
             let path = self.directory.path().join(format!("{node}-{life}.log"));
             let log = fs::read_to_string(path).unwrap_or_default();
             let tail: Vec<&str> = log.lines().rev().take(5).collect();
@@ -480,32 +394,4 @@ pub fn clocks_unavailable() -> Option<String> {
     let clock_ns: Option<u64> = said.and_then(|said| said.trim().parse().ok());
     let is_ahead = |clock_ns: u64| clock_ns > history::now_ns() + AHEAD_S * 500_000_000;
     (!clock_ns.is_some_and(is_ahead)).then(|| "no time namespaces".to_owned())
-}
-
-/// Checks that all nodes have the same state hash at one log index.
-fn agreement(states: &[(u64, String)]) -> Result<Agreement> {
-    match states {
-        [(index, state_hash), others @ ..] if others.iter().all(|(_, hash)| hash == state_hash) => {
-            Ok(Agreement { index: *index, state_hash: state_hash.clone() })
-        }
-        _ => Err(Trouble::new(format!("DIVERGENCE: the nodes hold {states:?}"))),
-    }
-}
-
-fn about(node: usize, trouble: &Trouble) -> Trouble {
-    Trouble::new(format!("node {node}: {trouble}"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn another_hash_at_the_same_index_is_divergence() {
-        let state = |hash: &str| (7, hash.to_owned());
-        let agreed = agreement(&[state("a"), state("a"), state("a")]).expect("equal");
-        assert_eq!((agreed.index, agreed.state_hash.as_str()), (7, "a"));
-        let trouble = agreement(&[state("a"), state("a"), state("b")]).expect_err("differs");
-        assert!(trouble.to_string().contains("DIVERGENCE"), "{trouble}");
-    }
 }

@@ -1,10 +1,14 @@
 //! An operator's changes to a running cluster: its members, and recovery from a lost majority.
 
-use super::{Cluster, PORT, Place};
-use crate::lab;
-use crate::processes::NodeProcess;
-use crate::protocol::{Command, Errand};
-use crate::{Result, Trouble};
+use std::time::Duration;
+
+use quorate_harness::protocol::{Command, Request};
+
+use super::{Cluster, PORT};
+use crate::{Result, Trouble, lab};
+
+/// How long an operator's request is retried.
+const REQUEST_LIMIT: Duration = Duration::from_secs(20);
 
 impl Cluster {
     /// Sends an operator's request to a node, and waits until it is done.
@@ -12,9 +16,8 @@ impl Cluster {
     /// # Errors
     ///
     /// If it is refused.
-    pub fn operate(&mut self, asked: usize, errand: Errand) -> Result<()> {
-        self.send(asked, &Command::Operate(errand))?;
-        self.await_done(asked).map(|_| ())
+    pub fn operate(&mut self, asked: usize, request: Request) -> Result<()> {
+        self.nodes.ask(asked, Command::Operate(request, REQUEST_LIMIT))
     }
 
     /// Adds a node and waits until it is a member. The lab has room for one more node only.
@@ -24,10 +27,11 @@ impl Cluster {
     /// If it does not become one.
     pub fn grow(&mut self, asked: usize) -> Result<usize> {
         let node = self.size();
-        self.operate(asked, Errand::Add(format!("{}:{PORT}", lab::address(node))))?;
-        self.nodes.push(Place::default());
+        self.operate(asked, Request::Add(format!("{}:{PORT}", lab::address(node))))?;
+        self.lives.push(0);
         self.relays.push(None);
-        self.launch(node)?;
+        let member = self.spawn(node, node)?;
+        self.nodes.push(member);
         self.await_ready(node)?;
         Ok(node)
     }
@@ -39,10 +43,10 @@ impl Cluster {
     /// If that is refused.
     pub fn shrink(&mut self, asked: usize) -> Result<()> {
         let node = self.size() - 1;
-        self.operate(asked, Errand::Remove(node as u32))?;
+        self.operate(asked, Request::Remove(node as u32))?;
         self.relays.pop();
-        let process = self.nodes.pop().and_then(|place| place.process);
-        process.map_or(Ok(()), NodeProcess::kill)
+        self.lives.pop();
+        self.nodes.pop().map_or(Ok(()), |mut removed| removed.kill())
     }
 
     /// Lets the clients rest, kills enough nodes to lose the quorum, and forms the cluster again
@@ -57,7 +61,7 @@ impl Cluster {
         let others = (0..self.size()).filter(|node| *node != survivor);
         let lost: Vec<usize> = others.take(self.size().div_ceil(2)).collect();
         lost.iter().try_for_each(|node| self.kill(*node))?;
-        self.operate(survivor, Errand::Recover)?;
+        self.operate(survivor, Request::Recover)?;
         lost.iter().try_for_each(|node| self.restart(*node))?;
         lost.iter().try_for_each(|node| self.await_ready(*node))?;
         self.go_on(&work)

@@ -1,14 +1,12 @@
 //! A worker process beside each node, for the scenario of [current reads](crate::current). A worker
 //! outlives the restarts of its node.
 
-use std::fs::File;
+use quorate_harness::protocol::Role;
+use quorate_harness::{Member, this_program};
 
-use quorate_kit::process::Signal;
-
-use super::{Cluster, SHARE_VARIABLE};
-use crate::processes::NodeProcess;
-use crate::protocol::Command;
-use crate::{Result, Trouble};
+use super::Cluster;
+use crate::Result;
+use crate::protocol::Order;
 
 impl Cluster {
     /// Starts the workers, and the current readers and their writers in all processes. Nodes that
@@ -19,14 +17,13 @@ impl Cluster {
     /// If a node is gone, or a worker cannot be started.
     pub fn read_current(&mut self) -> Result<()> {
         assert!(self.options.has_workers, "the nodes share nothing");
-        let this = std::env::current_exe().map_err(Trouble::doing("finding this program"))?;
         for node in 0..self.size() {
-            self.send(node, &Command::ReadCurrent)?;
-            let mut program = self.lab.command(node, &this);
-            program.arg("worker").env(SHARE_VARIABLE, self.share_folder());
-            let log = File::create(self.directory().join(format!("{node}-worker.log")));
-            let log = log.map_err(Trouble::doing("making a log"))?;
-            self.workers.push(NodeProcess::start(program, &self.setup(node, 0, 0), log)?);
+            self.nodes[node].post(Order::ReadCurrent)?;
+            let mut setup = self.setup(node, Role::Worker, &format!("{node}-worker"));
+            setup.connect_timeout_ms = None;
+            let mut worker = Member::new(setup, this_program()?);
+            worker.start_by(self.lab.command(node, &worker.program), None)?;
+            self.workers.push(worker);
         }
         Ok(())
     }
@@ -37,7 +34,7 @@ impl Cluster {
     ///
     /// If the system refuses.
     pub fn stop_worker(&mut self, node: usize) -> Result<()> {
-        self.workers[node].signal(Signal::SIGSTOP)
+        self.workers[node].pause()
     }
 
     /// Lets a stopped worker go on.
@@ -46,12 +43,6 @@ impl Cluster {
     ///
     /// If the system refuses.
     pub fn resume_worker(&mut self, node: usize) -> Result<()> {
-        self.workers[node].signal(Signal::SIGCONT)
-    }
-
-    pub(super) fn check_workers(&mut self) -> Result<()> {
-        self.workers.iter_mut().enumerate().try_for_each(|(node, worker)| {
-            worker.check().map_err(|why| Trouble::new(format!("the worker of node {node}: {why}")))
-        })
+        self.workers[node].resume()
     }
 }

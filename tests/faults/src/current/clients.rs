@@ -12,13 +12,13 @@ use quorate::{
     Access, CommitError, Connection, Database, Error, FreshError, Freshness, Handle, Isolation,
     Outcome, Transaction, Value,
 };
+use quorate_harness::node::fail;
 
 use super::board::{Acknowledged, Board, READERS, Reads};
 use super::{STALE_FILE, name_of};
 use crate::client::{is_refusal, unsigned};
 use crate::history::{self, Answer, End, Promise, now_ns};
-use crate::node::say;
-use crate::protocol::{Flaw, Load, Report, Setup};
+use crate::protocol::{Flaw, Life, Load, Setup};
 use crate::{Result, Trouble};
 
 /// After each pause a reader makes one read, and this many more for each new commit. So readers
@@ -56,7 +56,8 @@ struct Reader {
 
 /// Starts the clients of a process. They work until it is killed.
 pub(crate) fn start(database: &Database, setup: &Setup, process: usize) -> Result<()> {
-    let Setup { node, life, ref directory, flaw, .. } = *setup;
+    let node = setup.number;
+    let Life { life, ref directory, flaw, .. } = setup.workload;
     let connect = || database.connect().map_err(Trouble::doing("connecting"));
     let history = history::Writer::create(directory, node, life, process, Load::Own, 0);
     let mut writer = Writer {
@@ -91,7 +92,7 @@ fn repeat(pause: Duration, mut step: impl FnMut() -> Result<()> + Send + 'static
     thread::spawn(move || {
         loop {
             if let Err(trouble) = step() {
-                return say(&Report::Failed { reason: trouble.to_string() });
+                return fail(trouble);
             }
             thread::sleep(pause);
         }

@@ -3,9 +3,10 @@
 
 use std::time::{Duration, Instant};
 
+use quorate_harness::protocol::Request;
+
 use super::{NODES, Stage, worker_of};
 use crate::Result;
-use crate::protocol::Errand;
 
 /// How long a fault is held, ms: longer than a lease and than the wait for its end.
 const HOLD_MS: (u64, u64) = (550, 700);
@@ -152,7 +153,7 @@ fn slow(stage: &mut Stage, node: usize) -> Result<()> {
 }
 
 fn hand_over(stage: &mut Stage, node: usize) -> Result<()> {
-    stage.cluster.operate(node, Errand::Lead(node as u32))?;
+    stage.cluster.operate(node, Request::Lead(node as u32))?;
     hold(stage, &[0, 1, 2])
 }
 
@@ -161,6 +162,6 @@ fn cut_and_hand_over(stage: &mut Stage, node: usize) -> Result<()> {
     let leader = stage.cluster.await_leader()?;
     let heir = others(node).into_iter().find(|other| *other != leader).expect("there are two");
     stage.cluster.lab().isolate(node)?;
-    stage.cluster.operate(heir, Errand::Lead(heir as u32))?;
+    stage.cluster.operate(heir, Request::Lead(heir as u32))?;
     hold(stage, &others(node))
 }

@@ -17,7 +17,7 @@ use quorate::{
 use super::{EXTENSION, Sample};
 use crate::client::{Control, is_refusal, unsigned};
 use crate::history::now_ns;
-use crate::protocol::{Flaw, Setup};
+use crate::protocol::{Flaw, Life, Setup};
 use crate::{Result, Trouble};
 
 /// The pause between two commits, and between two samples.
@@ -60,11 +60,11 @@ impl Probe {
 
     /// The conductor's clock.
     fn now_ns(&self) -> u64 {
-        now_ns().wrapping_add_signed(-self.setup.clock_ahead_ns)
+        now_ns().wrapping_add_signed(-self.setup.workload.clock_ahead_ns)
     }
 
     fn key(&self) -> Value {
-        Value::Unsigned(FIRST_KEY | (self.setup.life << 8 | self.setup.node) as u64)
+        Value::Unsigned(FIRST_KEY | (self.setup.workload.life << 8 | self.setup.number) as u64)
     }
 
     fn write(&self) -> Result<()> {
@@ -94,7 +94,7 @@ impl Probe {
     /// A fault may keep the guest out for a while.
     fn visit(&self) -> Result<()> {
         while self.guest.get().is_none() && !self.is_resting() {
-            let address = &self.setup.addresses[self.setup.node];
+            let address = &self.setup.addresses[self.setup.number];
             match Database::visit(address, GuestOptions::default()) {
                 Ok(guest) => drop(self.guest.set(guest)),
                 Err(_) => thread::sleep(PAUSE),
@@ -104,14 +104,16 @@ impl Probe {
     }
 
     fn observe(&self) -> Result<()> {
-        let Setup { node, life, ref directory, .. } = self.setup;
+        let node = self.setup.number;
+        let Life { life, ref directory, .. } = self.setup.workload;
         let path = directory.join(format!("{node}-{life}.{EXTENSION}"));
         let file = OpenOptions::new().create(true).append(true).open(path);
         let mut file = file.map_err(Trouble::doing("recording health"))?;
         let mut connection = self.database.connect().map_err(Trouble::doing("connecting"))?;
         while !self.is_resting() {
             let sample = self.sample(&mut connection).map_err(Trouble::doing("probing"))?;
-            let committed_ns = sample.committed_ns.wrapping_add_signed(self.setup.clock_ahead_ns);
+            let committed_ns =
+                sample.committed_ns.wrapping_add_signed(self.setup.workload.clock_ahead_ns);
             self.control.probed_ns.fetch_max(committed_ns, Ordering::Relaxed);
             let line = serde_json::to_string(&sample).expect("a sample is plain data") + "\n";
             file.write_all(line.as_bytes()).map_err(Trouble::doing("recording health"))?;
@@ -130,10 +132,10 @@ impl Probe {
             Some((_, record)) => unsigned(&record.value("count")?)?,
             None => 0,
         };
-        let flaw = self.setup.flaw;
+        let flaw = self.setup.workload.flaw;
         Ok(Sample {
-            node: self.setup.node,
-            life: self.setup.life,
+            node: self.setup.number,
+            life: self.setup.workload.life,
             from_ns,
             to_ns: self.now_ns(),
             is_ready: is_ready || flaw == Some(Flaw::AlwaysReady),

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use quorate_harness::protocol::Request;
 use quorate_kit::Random;
 
 use super::table::Outage;
 use super::{NODES, Plan, Stage};
 use crate::cluster::Storage;
 use crate::history::now_ns;
-use crate::protocol::Errand;
 use crate::{Result, Trouble};
 
 /// How long a fault lasts after the survivor's first commit, ms. The other node may still read.
@@ -194,7 +194,7 @@ fn late_bytes(stage: &mut Stage, _: usize) -> Result<Option<Outage>> {
 /// An operator takes the node that lost for the last one.
 fn recover_at_loser(stage: &mut Stage, _: usize) -> Result<Option<Outage>> {
     let outage = stage.survive(&NODES, part)?;
-    stage.cluster.operate(other(outage.survivor), Errand::RecoverInVain)?;
+    stage.cluster.operate(other(outage.survivor), Request::RecoverInVain)?;
     hold_cut(stage, outage).map(Some)
 }
 

@@ -4,9 +4,10 @@
 //! A node from before 05df981c would halt at the grant of a lease, so no process may have one while
 //! such a node is left. Otherwise every node and worker must get one, from a leader of any version.
 
+use quorate_harness::this_program;
 use quorate_kit::{Result, Trouble};
 
-use crate::cluster::{Cluster, this_program};
+use crate::cluster::Cluster;
 use crate::protocol::{GUESTS, Order};
 
 /// How often each process writes. A lease that was asked for would come within a few commits.
@@ -20,7 +21,7 @@ pub(super) fn check(
     all_upgraded: bool,
 ) -> Result<()> {
     let (this, mut readers) = (this_program()?, cluster.everyone());
-    readers.retain(|number| release_has_leases || cluster.seats[*number].program == this);
+    readers.retain(|number| release_has_leases || cluster.members[*number].program == this);
     let all_know_leases = release_has_leases || all_upgraded;
     if all_know_leases {
         for &reader in readers.iter().filter(|reader| !GUESTS.contains(reader)) {

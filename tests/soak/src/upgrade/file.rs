@@ -12,7 +12,7 @@ const ROWS_EACH: u64 = 5;
 /// `stage` is the number of earlier calls.
 pub(super) fn check(cluster: &mut Cluster, stage: u64) -> Result<()> {
     let rows_of_stage = PROCESSES_MAX as u64 * ROWS_EACH;
-    cluster.tell_everyone(|number| {
+    cluster.members.ask_each::<(), _>(&cluster.everyone(), |number| {
         let first = stage * rows_of_stage + number as u64 * ROWS_EACH;
         Order::Recent(RecentOrder::WriteFile(first..first + ROWS_EACH))
     })?;

@@ -9,10 +9,11 @@
 use std::path::Path;
 use std::process::Command;
 
+use quorate_harness::protocol::KeyByte;
 use quorate_kit::{Result, Trouble};
 
 use crate::cluster::{ALL, Cluster};
-use crate::protocol::{GUESTS, KeyByte, NODES, Order, RecentOrder};
+use crate::protocol::{GUESTS, NODES, Order, RecentOrder};
 
 /// The keys of the released nodes.
 pub(super) const RELEASED: [Option<KeyByte>; NODES] = [Some(1), None, Some(LAST)];
@@ -24,9 +25,9 @@ const WRONG: KeyByte = 9;
 /// Gives a killed node its next key. This version must first refuse a wrong key for its folder.
 pub(super) fn change(cluster: &mut Cluster, node: usize) -> Result<()> {
     let (from, to) = (RELEASED[node], UPGRADED[node]);
-    let setup = &mut cluster.seats[node].setup;
+    let setup = &mut cluster.members[node].setup;
     (setup.key, setup.former_key) = (Some(to), from.filter(|from| *from != to));
-    let folder = setup.folder.clone();
+    let folder = cluster.folder(node);
     let mut change = |from, to| {
         cluster.tell(
             GUESTS[1],
@@ -46,17 +47,17 @@ pub(super) fn change(cluster: &mut Cluster, node: usize) -> Result<()> {
 /// backup of the last node, which is the last to be upgraded.
 pub(super) fn check(cluster: &mut Cluster, text: &str) -> Result<()> {
     for node in ALL {
-        let setup = cluster.seats[node].setup.clone();
-        if setup.key.is_none() {
+        let folder = cluster.folder(node);
+        if cluster.members[node].setup.key.is_none() {
             // This shows that the search can find the text.
             cluster.until(&format!("the plain folder of node {node} lacks `{text}`"), |_| {
-                Ok(shows(&setup.folder, text)?.then_some(()))
+                Ok(shows(&folder, text)?.then_some(()))
             })?;
-        } else if shows(&setup.folder, text)? {
+        } else if shows(&folder, text)? {
             return Err(Trouble::new(format!("the folder of node {node} shows `{text}`")));
         }
     }
-    let file = cluster.seats[NODES - 1].setup.folder.with_extension("backup");
+    let file = cluster.folder(NODES - 1).with_extension("backup");
     let saved: String =
         cluster.ask(NODES - 1, &Order::Recent(RecentOrder::Backup(file.clone())))?;
     if shows(&file, text)? {

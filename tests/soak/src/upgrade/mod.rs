@@ -19,9 +19,11 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 use std::process::Command;
 
+use quorate_harness::protocol::Role;
+use quorate_harness::this_program;
 use quorate_kit::{Result, Trouble};
 
-use crate::cluster::{ALL, Cluster, Place, this_program};
+use crate::cluster::{ALL, Cluster, Place};
 use crate::items;
 use crate::protocol::{GUESTS, NODES};
 use crate::schema::Part;
@@ -68,18 +70,19 @@ impl Plan {
         let shares = shares.map_err(Trouble::doing("making a folder"))?;
         self.place.with_cluster(Some(&self.released), room, |cluster| {
             if is_recent {
-                for (seat, key) in cluster.seats.iter_mut().zip(keys::RELEASED) {
-                    (seat.setup.share_folder, seat.setup.key) = (Some(shares.path().into()), key);
+                for (node, key) in cluster.members.iter_mut().zip(keys::RELEASED) {
+                    node.setup.share_folder = Some(shares.path().into());
+                    node.setup.key = key;
                 }
             } else {
                 println!("this release has no workers, SQLite files, expiry or encryption");
             }
-            cluster.start()?;
+            cluster.members.start()?;
             cluster.load(self.records)?;
             cluster
                 .sql(0, "CREATE TABLE sale (id INTEGER PRIMARY KEY, what TEXT UNIQUE)".into())?;
-            cluster.add_seat(&self.released);
-            cluster.add_seat(&this_program()?);
+            cluster.add(Role::Guest, &self.released);
+            cluster.add(Role::Guest, &this_program()?);
             if is_recent {
                 expiry::prepare(cluster)?;
                 workers::add(cluster);
@@ -115,18 +118,18 @@ impl Upgrade<'_> {
         }
         self.change(0)?;
         self.judge(0, "all upgraded")?;
-        self.cluster.kill(&self.cluster.everyone())?;
-        let others = self.cluster.seats.split_off(NODES);
-        self.cluster.start()?;
-        self.cluster.seats.extend(others);
+        self.cluster.members.kill(&self.cluster.everyone())?;
+        let others = self.cluster.members.split_off(NODES);
+        self.cluster.members.start()?;
+        self.cluster.members.extend(others);
         self.cluster.work()?;
         self.judge(0, "all restarted")
     }
 
     /// Restarts a node with this version.
     fn replace(&mut self, node: usize) -> Result<()> {
-        self.cluster.kill(&[node])?;
-        self.cluster.seats[node].program = this_program()?;
+        self.cluster.members.kill(&[node])?;
+        self.cluster.members[node].program = this_program()?;
         self.upgraded += 1;
         if self.is_recent {
             keys::change(self.cluster, node)?;
@@ -137,9 +140,9 @@ impl Upgrade<'_> {
 
     /// `leader` and `other` run different versions.
     fn mixed(&mut self, leader: usize, other: usize) -> Result<()> {
-        self.cluster.kill(&GUESTS)?;
-        self.cluster.seats[GUESTS[0]].setup.host = 0;
-        self.cluster.seats[GUESTS[1]].setup.host = NODES - 1;
+        self.cluster.members.kill(&GUESTS)?;
+        self.cluster.members[GUESTS[0]].setup.host = 0;
+        self.cluster.members[GUESTS[1]].setup.host = NODES - 1;
         self.cluster.work()?;
         for origin in [leader, other] {
             self.cluster.lead(leader)?;
@@ -168,8 +171,8 @@ impl Upgrade<'_> {
         self.cluster.until("the state comes from another node or from none", |cluster| {
             cluster.lead(sender)?;
             let sent = cluster.status(sender)?.images_sent;
-            cluster.kill(&[receiver])?;
-            let folder = &cluster.seats[receiver].setup.folder;
+            cluster.members.kill(&[receiver])?;
+            let folder = cluster.folder(receiver);
             fs::remove_dir_all(folder).map_err(Trouble::doing("removing a node's folder"))?;
             cluster.work()?;
             let is_sent = cluster.status(sender)?.images_sent > sent;
