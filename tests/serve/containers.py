@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import isolation
-from kit import Word, run
+from kit import Served, Word, run
 from nodes import Node, Site
 from servers import quorate_command
 
@@ -34,11 +34,7 @@ class Container(Node):
         (site.folder / "root").mkdir(exist_ok=True)
 
     def start(self, *more: Word) -> None:
-        with self.log.open("ab") as log:
-            command = self._entered([*self.arguments, *more])
-            self.process = subprocess.Popen(
-                command, stdin=subprocess.DEVNULL, stdout=log, stderr=log
-            )
+        self.process = Served(*self._entered([*self.arguments, *more]), log=self.log)
 
     def attempt(self, *words: Word) -> subprocess.CompletedProcess[str]:
         return run(*self._entered(words), stdin=subprocess.DEVNULL)

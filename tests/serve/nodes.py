@@ -9,7 +9,7 @@ from http.client import HTTPConnection
 from pathlib import Path
 from typing import Any
 
-from kit import LIMIT, Word, free_port, run, until
+from kit import LIMIT, Served, Word, free_port, run
 from servers import quorate_command
 
 
@@ -26,20 +26,14 @@ class Node:
         self.environment: dict[str, str] = {}
         # A command that replaces itself with the node, such as `nsenter --net=FILE`.
         self.wrapper: Sequence[str] = ()
-        self.process: subprocess.Popen[bytes] | None = None
+        self.process: Served | None = None
 
     def start(self, *more: Word) -> None:
         """Starts the process and does not wait. The kernel ends it with the calling thread."""
         words = [*self.wrapper, quorate_command(), self.command, *self.arguments, *more]
-        with self.log.open("ab") as log:
-            self.process = subprocess.Popen(
-                ["setpriv", "--pdeathsig", "KILL", *map(str, words)],
-                stdin=subprocess.DEVNULL,
-                stdout=log,
-                stderr=log,
-                cwd=self.site.folder,
-                env=self.site.environment | self.environment,
-            )
+        bound = ["setpriv", "--pdeathsig", "KILL"]
+        environment = self.site.environment | self.environment
+        self.process = Served(*bound, *words, log=self.log, cwd=self.site.folder, env=environment)
 
     def get(self, path: str) -> tuple[int, str]:
         """The status code and the body of an answer of the status port."""
@@ -52,11 +46,11 @@ class Node:
             connection.close()
 
     def wait_until_ready(self, path: str = "/health") -> None:
-        def is_ready() -> bool:
-            assert self.process and self.process.poll() is None, self.logged()[-3000:]
-            return self.get(path)[0] == 200
-
-        until(is_ready, f"{path} of node {self.myid}", despite=OSError, seconds=LIMIT)
+        assert self.process
+        what = f"{path} of node {self.myid}"
+        self.process.wait_until(
+            lambda: self.get(path)[0] == 200, what, despite=OSError, seconds=LIMIT
+        )
 
     def signal(self, which: signal.Signals) -> None:
         assert self.process
@@ -68,13 +62,12 @@ class Node:
         return self.process.wait(LIMIT)
 
     def stop(self) -> None:
-        self.signal(signal.SIGTERM)
-        assert self.ended() == 0
+        assert self.process
+        assert self.process.end() == 0
 
     def kill(self) -> None:
         if self.process:
-            self.signal(signal.SIGKILL)
-            self.ended()
+            self.process.end(signal.SIGKILL)
 
     def logged(self) -> str:
         return self.log.read_text(errors="replace") if self.log.exists() else ""

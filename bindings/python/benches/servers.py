@@ -21,7 +21,7 @@ import quorate
 
 sys.path.append(str(Path(__file__).parents[1] / "tests"))
 
-from kit import LIMIT, Child, free_port, until
+from kit import Child, Served, free_addresses, free_port, until
 
 
 @contextlib.contextmanager
@@ -63,7 +63,7 @@ class ServedNodes(contextlib.ExitStack[None]):
     def __init__(self, schema: str, *flags: str, route: Callable[[str], str] = str) -> None:
         super().__init__()
         self.folder = Path(self.enter_context(tempfile.TemporaryDirectory()))
-        self.addresses = [f"127.0.0.1:{free_port()}" for _ in range(3)]
+        self.addresses = free_addresses(3)
         self.secret = os.urandom(16).hex()
         self.secret_file = self.folder / "secret"
         self.secret_file.touch(0o600)
@@ -71,7 +71,7 @@ class ServedNodes(contextlib.ExitStack[None]):
         (self.folder / "schema").write_text(schema)
         os.environ["QUORATE_SHARE_DIR"] = str(self.folder / "share")
         self._flags = ["--nodes", ",".join(map(route, self.addresses)), *flags]
-        self.processes: dict[int, Child] = {}
+        self.processes: dict[int, Served] = {}
 
     def __enter__(self) -> Self:
         try:
@@ -88,25 +88,21 @@ class ServedNodes(contextlib.ExitStack[None]):
         words = ["serve", "--folder", f"data{node}", "--schema", "schema", "--share", f"node{node}"]
         words += ["--node-id", str(node), "--listen", self.addresses[node]]
         words += ["--secret-file", "secret", *self._flags]
-        with open(self.folder / f"node{node}.log", "a") as log:
-            child = Child(*COMMAND, *words, cwd=self.folder, stdout=log, stderr=log)
-        self.processes[node] = self.enter_context(child)
+        served = Served(*COMMAND, *words, log=self.folder / f"node{node}.log", cwd=self.folder)
+        self.processes[node] = self.enter_context(served)
 
     def await_node(self, node: int) -> None:
         """Waits until its workers get fresh data."""
 
         def is_fresh() -> bool:
-            if self.processes[node].poll() is not None:
-                raise RuntimeError((self.folder / f"node{node}.log").read_text()[-2000:])
             with quorate.attach(f"node{node}") as worker:
                 worker.transaction(write=False, freshness="linearizable").rollback()
             return True
 
-        until(is_fresh, f"node {node}", despite=quorate.Error)
+        self.processes[node].wait_until(is_fresh, f"node {node}", despite=quorate.Error)
 
     def restart(self, node: int, by: signal.Signals = signal.SIGTERM, pause: float = 0) -> None:
-        self.processes[node].send_signal(by)
-        self.processes[node].wait(LIMIT)
+        self.processes[node].end(by)
         time.sleep(pause)
         self.start(node)
         self.await_node(node)

@@ -18,6 +18,7 @@ import time
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future, wait
 from contextlib import ExitStack, contextmanager, suppress
+from pathlib import Path
 from typing import Any, Self, TypeVar
 
 T = TypeVar("T")
@@ -141,6 +142,34 @@ class Child(subprocess.Popen[str]):
     def __exit__(self, *exception: Any) -> None:
         self.kill()
         super().__exit__(*exception)
+
+
+class Served(Child):
+    """A process of ``quorate serve`` or ``quorate arbiter``. It appends all output to ``log``."""
+
+    def __init__(self, *command: Word, log: Path, **options: Any) -> None:
+        self.log = log
+        with log.open("ab") as file:
+            options |= {"stdin": subprocess.DEVNULL, "stdout": file, "stderr": file}
+            super().__init__(*command, **options)
+
+    def wait_until(self, is_ready: Callable[[], object], what: str, **options: Any) -> None:
+        """As ``until``, but fails at once, with the end of the log, if the process has ended."""
+
+        def last_words() -> str:
+            # A test may log into a pipe, whose reading would never end.
+            return self.log.read_text(errors="replace")[-3000:] if self.log.is_file() else ""
+
+        def runs_and_is_ready() -> object:
+            assert self.poll() is None, last_words()
+            return is_ready()
+
+        until(runs_and_is_ready, what, **options)
+
+    def end(self, by: signal.Signals = signal.SIGTERM) -> int:
+        """Sends the signal, waits for the end, and returns the exit status."""
+        self.send_signal(by)
+        return self.wait(LIMIT)
 
 
 def outputs_of_nodes(arguments: Callable[[int], Iterable[Word]], **options: Any) -> list[str]:

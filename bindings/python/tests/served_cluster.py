@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 import quorate
-from kit import LIMIT, Child, free_addresses, run_python, until
+from kit import LIMIT, Served, free_addresses, run_python, until
 
 SECRET = "the secret of all nodes"
 
@@ -20,7 +20,7 @@ class ServedCluster(ExitStack[None]):
         super().__init__()
         self.folder = folder
         self.addresses = free_addresses(count)
-        self.processes: dict[int, Child] = {}
+        self.processes: dict[int, Served] = {}
         (folder / "secret").write_text(SECRET)
         for node in range(count):
             self.start(node, schema)
@@ -40,20 +40,20 @@ class ServedCluster(ExitStack[None]):
         return [*words, "--secret-file", "secret", "--nodes", ",".join(self.addresses)]
 
     def start(self, node: int, schema: str | None = None) -> None:
-        with open(self.folder / f"{node}.log", "w") as log:
-            options: Any = dict(cwd=self.folder, env=self.environment(node), stderr=log)
-            child = Child(sys.executable, "-m", "quorate", *self.words(node, schema), **options)
-        self.processes[node] = self.enter_context(child)
+        log = self.folder / f"{node}.log"
+        log.unlink(missing_ok=True)  # tests read what the present process has logged
+        command = [sys.executable, "-m", "quorate", *self.words(node, schema)]
+        served = Served(*command, log=log, cwd=self.folder, env=self.environment(node))
+        self.processes[node] = self.enter_context(served)
 
     def stop(self, node: int) -> None:
-        self.processes[node].terminate()
-        self.processes[node].wait(LIMIT)
+        self.processes[node].end()
 
     def restart(self, node: int, schema: str | None) -> None:
         """Returns once the node serves again."""
         self.stop(node)
         self.start(node, schema)
-        until(lambda: "the node serves" in self.log(node) or self.processes[node].poll())
+        self.processes[node].wait_until(lambda: "the node serves" in self.log(node), f"node {node}")
         assert self.processes[node].poll() is None, self.log(node)
 
     def log(self, node: int) -> str:
