@@ -127,8 +127,8 @@ impl Fault {
     fn inflict(self, cluster: &mut Cluster, node: usize) -> Result<()> {
         match self {
             Self::None => Ok(()),
-            Self::KillLeader | Self::KillFollower => cluster.kill(node),
-            Self::StopLeader | Self::StopFollower => cluster.stop(node),
+            Self::KillLeader | Self::KillFollower => cluster.nodes[node].kill(),
+            Self::StopLeader | Self::StopFollower => cluster.nodes[node].pause(),
             Self::CutLeader | Self::CutFollower => cluster.lab().isolate(node),
         }
     }

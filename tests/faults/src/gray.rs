@@ -5,12 +5,14 @@
 
 use std::time::{Duration, Instant};
 
+use quorate_harness::protocol::Command;
 use quorate_kit::PATIENCE;
 
 use crate::cluster::Cluster;
 use crate::health::{ANSWER_NS, Sound};
 use crate::history::now_ns;
 use crate::lab::Lab;
+use crate::protocol::Order;
 use crate::scenarios::Stage;
 use crate::{Result, Trouble};
 
@@ -54,7 +56,7 @@ fn narrow(
         let others = stage.all_but(&[node]);
         inflict(stage.cluster.lab(), node, &others)?;
         // One large request at the follower needs both directions of both nodes.
-        stage.cluster.commit_large(follower)?;
+        stage.cluster.nodes[follower].post(Order::CommitLarge)?;
         endure(stage, node, &wait)?;
         stage.heal()?;
     }
@@ -66,9 +68,9 @@ pub fn starved_leader(stage: &mut Stage) -> Result<()> {
     let (leader, _) = stage.roles()?;
     stage.note(format!("leader {leader} is starved"));
     let starve = |cluster: &mut Cluster| {
-        cluster.stop(leader)?;
+        cluster.nodes[leader].pause()?;
         cluster.run_for(REST)?;
-        cluster.resume(leader)?;
+        cluster.nodes[leader].resume()?;
         cluster.run_for(TURN)
     };
     endure(stage, leader, &starve)?;
@@ -79,10 +81,10 @@ pub fn starved_leader(stage: &mut Stage) -> Result<()> {
 pub fn slow_disk(stage: &mut Stage) -> Result<()> {
     let (leader, _) = stage.roles()?;
     stage.note(format!("leader {leader} has a slow disk"));
-    stage.cluster.delay_syncs(leader, SLOW_SYNC_MS)?;
+    stage.cluster.nodes[leader].post(Command::DelaySyncs(SLOW_SYNC_MS))?;
     endure(stage, leader, &wait)?;
     await_other_leader(stage, leader, &wait)?;
-    stage.cluster.delay_syncs(leader, 0)
+    stage.cluster.nodes[leader].post(Command::DelaySyncs(0))
 }
 
 fn wait(cluster: &mut Cluster) -> Result<()> {

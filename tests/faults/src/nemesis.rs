@@ -34,9 +34,9 @@ fn act(stage: &mut Stage) -> Result<()> {
     match stage.random.below(20) {
         0..3 if may_kill(stage, node) => {
             stage.note(format!("kill {node}"));
-            stage.cluster.kill(node)
+            stage.cluster.nodes[node].kill()
         }
-        0..6 => match (0..size).find(|node| !stage.cluster.is_alive(*node)) {
+        0..6 => match (0..size).find(|node| !stage.cluster.nodes[*node].is_alive()) {
             Some(dead) => {
                 stage.note(format!("restart {dead}"));
                 stage.cluster.restart(dead)
@@ -45,15 +45,15 @@ fn act(stage: &mut Stage) -> Result<()> {
         },
         6..8 => {
             stage.note(format!("stop {node}"));
-            stage.cluster.stop(node)
+            stage.cluster.nodes[node].pause()
         }
         8..10 => {
             stage.note("resume all");
             (0..size)
-                .filter(|node| stage.cluster.is_stopped(*node))
+                .filter(|node| stage.cluster.nodes[*node].is_paused())
                 .collect::<Vec<_>>()
                 .iter()
-                .try_for_each(|node| stage.cluster.resume(*node))
+                .try_for_each(|node| stage.cluster.nodes[*node].resume())
         }
         10..12 => {
             stage.note(format!("isolate {node}"));

@@ -247,7 +247,7 @@ impl Stage {
     }
 
     fn kill_and_restart(&mut self, node: usize) -> Result<()> {
-        self.cluster.kill(node)?;
+        self.cluster.nodes[node].kill()?;
         self.hold(&self.all_but(&[node]))?;
         self.cluster.restart(node)?;
         self.cluster.await_ready(node)?;
@@ -255,9 +255,9 @@ impl Stage {
     }
 
     fn stop_and_resume(&mut self, node: usize) -> Result<()> {
-        self.cluster.stop(node)?;
+        self.cluster.nodes[node].pause()?;
         self.hold(&self.all_but(&[node]))?;
-        self.cluster.resume(node)?;
+        self.cluster.nodes[node].resume()?;
         self.go_on()
     }
 
@@ -423,7 +423,7 @@ fn twins(stage: &mut Stage) -> Result<()> {
         return Err(Trouble::new(format!("two processes are node {node} at a time")));
     }
     stage.note(format!("stopped {node}"));
-    stage.cluster.stop(node)?;
+    stage.cluster.nodes[node].pause()?;
     stage.hold(&stage.all_but(&[node]))?;
     stage.cluster.await_takeover()?;
     stage.note("the first goes on beside the second");

@@ -77,6 +77,7 @@ fn cluster<W>(setup: &Setup<W>) -> ClusterParams {
     if let Some((timeout_ms, heartbeat_ms)) = setup.election_ms {
         params = params.with_election(timeout_ms, heartbeat_ms);
     }
+    #[cfg(feature = "since-ba5ed12")]
     if let Some(listen) = &setup.listen {
         params = params.with_listen(listen);
     }

@@ -1,51 +1,22 @@
 //! Faults of a cluster's processes and links, and their repair. Cuts and loss are set on the
-//! [`Lab`](crate::lab::Lab) directly.
+//! [`Lab`](crate::lab::Lab) directly, and kills and pauses on a [`Member`].
 
 use std::time::Duration;
 
 use quorate_harness::Member;
-use quorate_harness::protocol::Command;
 
 use super::Cluster;
-use crate::protocol::Order;
 use crate::relay;
 use crate::{Result, Trouble};
 
 impl Cluster {
-    /// Kills the node's process, as `kill -9` does.
-    ///
-    /// # Errors
-    ///
-    /// If the system refuses.
-    pub fn kill(&mut self, node: usize) -> Result<()> {
-        self.nodes[node].kill()
-    }
-
-    /// Stops the node's process, as SIGSTOP does.
-    ///
-    /// # Errors
-    ///
-    /// If the system refuses.
-    pub fn stop(&mut self, node: usize) -> Result<()> {
-        self.nodes[node].pause()
-    }
-
-    /// Lets a stopped process go on.
-    ///
-    /// # Errors
-    ///
-    /// If the system refuses.
-    pub fn resume(&mut self, node: usize) -> Result<()> {
-        self.nodes[node].resume()
-    }
-
     /// Starts a new process of a node that was killed. It need not come up yet.
     ///
     /// # Errors
     ///
     /// If it cannot be started.
     pub fn restart(&mut self, node: usize) -> Result<()> {
-        assert!(!self.is_alive(node), "node {node} is running");
+        assert!(!self.nodes[node].is_alive(), "node {node} is running");
         self.nodes[node] = self.spawn(node, node)?;
         Ok(())
     }
@@ -87,24 +58,6 @@ impl Cluster {
         self.ousted.as_mut().map_or(Ok(()), Member::resume)
     }
 
-    /// Has the node begin a commit that fills several packets.
-    ///
-    /// # Errors
-    ///
-    /// If the node is dead.
-    pub fn commit_large(&mut self, node: usize) -> Result<()> {
-        self.nodes[node].post(Order::CommitLarge)
-    }
-
-    /// Lets each sync of the node take this many milliseconds longer.
-    ///
-    /// # Errors
-    ///
-    /// If the node is dead.
-    pub fn delay_syncs(&mut self, node: usize, ms: u64) -> Result<()> {
-        self.nodes[node].post(Command::DelaySyncs(ms))
-    }
-
     /// Delays all packets to and from the node.
     ///
     /// # Errors
@@ -137,8 +90,8 @@ impl Cluster {
         self.start_arbiter()?;
         for node in 0..self.size() {
             self.undelay(node)?;
-            self.resume(node)?;
-            if !self.is_alive(node) {
+            self.nodes[node].resume()?;
+            if !self.nodes[node].is_alive() {
                 self.restart(node)?;
             }
         }

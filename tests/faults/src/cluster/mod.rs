@@ -65,7 +65,8 @@ pub enum Storage {
 ///
 /// The fields are in drop order: processes, then their network, then their files.
 pub struct Cluster {
-    nodes: Conductor<Clients>,
+    /// The nodes. A dead one is started by [`Cluster::restart`].
+    pub nodes: Conductor<Clients>,
     /// By node: how many processes it has had.
     lives: Vec<usize>,
     /// A second process of the last node, elsewhere on the network.
@@ -73,7 +74,7 @@ pub struct Cluster {
     /// The last node's first process, after the twin replaced it.
     ousted: Option<Member<Clients>>,
     /// By node; empty until [`Cluster::read_current`].
-    workers: Vec<Member<Clients>>,
+    pub workers: Vec<Member<Clients>>,
     /// Of a pair, unless it was killed.
     arbiter: Option<Member<Clients>>,
     relays: Vec<Option<Process>>,
@@ -233,19 +234,9 @@ impl Cluster {
         })
     }
 
-    /// Whether the node's process is there.
-    pub fn is_alive(&self, node: usize) -> bool {
-        self.nodes[node].is_alive()
-    }
-
     /// Whether the node has been a member since its process started.
     pub fn is_ready(&self, node: usize) -> bool {
         self.nodes[node].has_work
-    }
-
-    /// Whether the node's process is stopped.
-    pub fn is_stopped(&self, node: usize) -> bool {
-        self.nodes[node].is_paused()
     }
 
     /// Lets time pass, and monitors the nodes meanwhile.

@@ -60,7 +60,7 @@ impl Cluster {
         self.rest()?;
         let others = (0..self.size()).filter(|node| *node != survivor);
         let lost: Vec<usize> = others.take(self.size().div_ceil(2)).collect();
-        lost.iter().try_for_each(|node| self.kill(*node))?;
+        lost.iter().try_for_each(|node| self.nodes[*node].kill())?;
         self.operate(survivor, Request::Recover)?;
         lost.iter().try_for_each(|node| self.restart(*node))?;
         lost.iter().try_for_each(|node| self.await_ready(*node))?;

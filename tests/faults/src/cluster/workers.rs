@@ -27,22 +27,4 @@ impl Cluster {
         }
         Ok(())
     }
-
-    /// Stops the node's worker, as SIGSTOP does.
-    ///
-    /// # Errors
-    ///
-    /// If the system refuses.
-    pub fn stop_worker(&mut self, node: usize) -> Result<()> {
-        self.workers[node].pause()
-    }
-
-    /// Lets a stopped worker go on.
-    ///
-    /// # Errors
-    ///
-    /// If the system refuses.
-    pub fn resume_worker(&mut self, node: usize) -> Result<()> {
-        self.workers[node].resume()
-    }
 }

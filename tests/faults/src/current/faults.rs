@@ -77,38 +77,38 @@ fn hold(stage: &mut Stage, processes: &[usize]) -> Result<()> {
 
 /// The node's worker runs on.
 fn stop(stage: &mut Stage, node: usize) -> Result<()> {
-    stage.cluster.stop(node)?;
+    stage.cluster.nodes[node].pause()?;
     hold(stage, &others(node))
 }
 
 fn stop_worker(stage: &mut Stage, node: usize) -> Result<()> {
-    stage.cluster.stop_worker(node)?;
+    stage.cluster.workers[node].pause()?;
     hold(stage, &[0, 1, 2])?;
-    stage.cluster.resume_worker(node)
+    stage.cluster.workers[node].resume()
 }
 
 /// The worker wakes first, and finds the memory and the lease that its owner left.
 fn stop_both(stage: &mut Stage, node: usize) -> Result<()> {
-    stage.cluster.stop_worker(node)?;
+    stage.cluster.workers[node].pause()?;
     stop(stage, node)?;
-    stage.cluster.resume_worker(node)?;
+    stage.cluster.workers[node].resume()?;
     stage.await_commits(&others(node).map(worker_of))
 }
 
 fn pause(stage: &mut Stage, node: usize) -> Result<()> {
-    stage.cluster.stop(node)?;
+    stage.cluster.nodes[node].pause()?;
     let time_ms = stage.random.between(PAUSE_MS.0, PAUSE_MS.1);
     stage.cluster.run_for(Duration::from_millis(time_ms))
 }
 
 fn kill(stage: &mut Stage, node: usize) -> Result<()> {
-    stage.cluster.kill(node)?;
+    stage.cluster.nodes[node].kill()?;
     hold(stage, &others(node))
 }
 
 /// The next process starts while the worker still has the lease of the last one.
 fn restart(stage: &mut Stage, node: usize) -> Result<()> {
-    stage.cluster.kill(node)?;
+    stage.cluster.nodes[node].kill()?;
     stage.cluster.restart(node)
 }
 

@@ -9,6 +9,7 @@ use super::table::Outage;
 use super::{NODES, Plan, Stage};
 use crate::cluster::Storage;
 use crate::history::now_ns;
+use crate::protocol::Order;
 use crate::{Result, Trouble};
 
 /// How long a fault lasts after the survivor's first commit, ms. The other node may still read.
@@ -113,7 +114,7 @@ fn kill(stage: &mut Stage, node: usize) -> Result<Outage> {
 /// The node wakes with a lease that has run out, and with the belief that it is a voter.
 fn stop(stage: &mut Stage, _: usize) -> Result<Option<Outage>> {
     let node = *stage.random.pick(&NODES);
-    let outage = stage.survive(&[other(node)], |stage| stage.cluster.stop(node))?;
+    let outage = stage.survive(&[other(node)], |stage| stage.cluster.nodes[node].pause())?;
     stage.hold(AFTER_MS)?;
     Ok(Some(outage))
 }
@@ -151,7 +152,7 @@ fn mute(stage: &mut Stage, _: usize) -> Result<Option<Outage>> {
 fn small_packets(stage: &mut Stage, leader: usize) -> Result<Option<Outage>> {
     let outage = stage.survive(&NODES, |stage| {
         stage.cluster.lab().drop_large_packets(&NODES, &NODES)?;
-        stage.cluster.commit_large(leader)
+        stage.cluster.nodes[leader].post(Order::CommitLarge)
     })?;
     stage.hold(AFTER_MS)?;
     Ok(Some(outage))
@@ -163,7 +164,7 @@ fn sick_leader(stage: &mut Stage, sick: usize) -> Result<Option<Outage>> {
     let (survivor, arbiter, from_ns) = (other(sick), NODES.len(), now_ns());
     let before = NODES.map(|node| stage.cluster.pair_view(node).takeovers);
     stage.cluster.lab().drop_large_packets(&[sick], &[survivor, arbiter])?;
-    stage.cluster.commit_large(sick)?;
+    stage.cluster.nodes[sick].post(Order::CommitLarge)?;
     let in_place_ns = now_ns();
     stage.until("the sound node does not take over", |views| {
         (views[survivor].takeovers > before[survivor]).then_some(())

@@ -239,7 +239,7 @@ impl Stage {
 
     fn kill(&mut self, node: usize) -> Result<()> {
         self.former_takeovers += self.cluster.pair_view(node).takeovers;
-        self.cluster.kill(node)
+        self.cluster.nodes[node].kill()
     }
 
     /// Notes for the judge that these nodes must have committed nothing from then until now.
