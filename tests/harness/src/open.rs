@@ -50,10 +50,9 @@ pub(crate) fn database<W: Workload>(setup: &Setup<W::Setup>) -> Result<Database>
 /// Starts an arbiter, which runs until it is dropped.
 #[cfg(feature = "since-05df981c")]
 pub(crate) fn arbiter<W>(setup: &Setup<W>) -> Result<quorate::arbiter::Arbiter> {
-    let (Some(address), Some(folder)) = (&setup.arbiter, &setup.folder) else {
-        return Err(Trouble::new("an arbiter needs an address and a data directory"));
-    };
-    let mut params = quorate::arbiter::ArbiterParams::new(address.clone(), folder.clone());
+    let address = setup.arbiter.clone().ok_or_else(|| Trouble::new("it has no address"))?;
+    let folder = setup.folder.clone().ok_or_else(|| Trouble::new("it has no data directory"))?;
+    let mut params = quorate::arbiter::ArbiterParams::new(address, folder);
     params.insecure = setup.is_insecure;
     quorate::arbiter::Arbiter::start(&params).map_err(Trouble::doing("starting"))
 }

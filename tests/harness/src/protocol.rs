@@ -1,5 +1,6 @@
 //! The messages between the conductor and a process, as JSON, one a line: the [`Setup`] and then
-//! [`Command`]s on its standard input, and [`Report`]s on its standard output. It knows no workload.
+//! [`Command`]s on its standard input, and [`Report`]s on its standard output.
+//! It knows no workload.
 
 use std::path::PathBuf;
 use std::time::Duration;
