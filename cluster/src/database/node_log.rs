@@ -1,8 +1,9 @@
 //! The commits in the log of a stopped node, for undoing a wrong one: listed, or saved up to a log
 //! index. Nothing in its directory is changed.
 //!
-//! The end of a log can be *unconfirmed*: the node had stored it, but had not recorded that a quorum
-//! has it. After a crash that end holds acknowledged commits, so it is never left out in silence.
+//! The end of a log can be *unconfirmed*: the node had stored it, but had not recorded that a
+//! quorum has it. After a crash that end holds acknowledged commits, so it is never left out in
+//! silence.
 
 use std::io::Write;
 use std::path::Path;

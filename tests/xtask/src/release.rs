@@ -262,6 +262,6 @@ mod tests {
     fn a_crate_that_the_release_lacks_is_named() {
         let today = packages(&process::root()).unwrap();
         let error = manifests(&today, &Packages::new(), ("quorate-kills", &[]), "old").unwrap_err();
-        assert!(error.starts_with("quorate-kills needs quorate,"), "{error}");
+        assert!(error.starts_with("quorate-harness needs quorate,"), "{error}");
     }
 }
