@@ -104,7 +104,8 @@ enum Task {
     Serve(Forwarded),
     /// [pytest's ARGS]: the SQLite drivers of Java, Node.js, Go and Ruby, under tests/drivers
     Drivers(Forwarded),
-    /// Real processes under real faults; needs root
+    /// Real processes under real faults; needs root. `faults beside COMMIT` mixes in an older
+    /// release
     Faults(Forwarded),
     /// Databases on a real disk whose processes are killed and whose power goes. `kills prove`
     /// plants mistakes; `kills beside COMMIT` has half of the nodes run an older release
@@ -215,6 +216,13 @@ fn faults(args: &[String]) -> Result<(), String> {
     tools::IPROUTE2.want();
     let mut command = Command::new(programs::program("quorate-faults")?);
     command.current_dir(process::root());
+    let args = match args {
+        [first, commit, rest @ ..] if first == "beside" => {
+            command.env("QUORATE_EARLIER", soak::build_at("quorate-faults", commit)?);
+            rest
+        }
+        _ => args,
+    };
     let own = ["run", "current", "pair", "prove", "gaps", "list", "help", "--help"];
     if args.first().is_none_or(|first| !own.contains(&first.as_str())) {
         command.arg("run");
