@@ -3,10 +3,10 @@
 //! The node writes its id, its cluster and its epoch into a file. While it is in that epoch, it has
 //! no link to the epoch's other nodes, and does not lead. Everything else works as before: it finds
 //! a newer epoch and is told again or joins it, and `recover` begins a newer epoch from its data.
-//! The file says nothing about any other epoch, so it never has to be deleted.
+//! Once the node is a member in another epoch, it deletes the file.
 
 use std::fs;
-use std::io::Write as _;
+use std::io::{self, Write as _};
 use std::path::PathBuf;
 
 use quorate_consensus::{NodeId, Ticks};
@@ -73,6 +73,25 @@ impl Runtime {
         if std::mem::replace(&mut self.removal.applies, applies) != applies {
             let veto = self.veto();
             self.replica.step(now, veto, &mut self.outputs);
+        }
+        if self.removal.is_noted && !applies && self.replica.core().is_some() {
+            self.forget_removal();
+        }
+    }
+
+    /// The file may name the node's new epoch too, and would lock it out at its next start.
+    fn forget_removal(&mut self) {
+        self.removal.is_noted = false;
+        if let Some(path) = self.removal_path()
+            && let Err(error) = fs::remove_file(&path)
+            && error.kind() != io::ErrorKind::NotFound
+        {
+            warn!(
+                target: LOG,
+                "this node is a member again, but {} cannot be deleted: {error}. Delete it before \
+                 the node's next start",
+                path.display()
+            );
         }
     }
 

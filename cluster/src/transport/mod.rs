@@ -225,6 +225,8 @@ pub(crate) struct Transport {
     /// Whether the node list came from the cluster, by [`Transport::set_nodes`], and not from this
     /// node's parameters.
     has_member_list: bool,
+    /// Whether the node has changed its cluster or epoch since it got the node list.
+    has_earlier_list: bool,
     /// See [`Transport::shun`].
     shunned: Option<(u128, crate::epoch::Epoch)>,
     /// Another process that claims this node's own id.
@@ -285,6 +287,7 @@ impl Transport {
             process: std::process::id(),
             links: (0..).zip(&settings.addresses).map(link).collect(),
             has_member_list: false,
+            has_earlier_list: false,
             shunned: None,
             own_claim: Claim::default(),
             parked: None,

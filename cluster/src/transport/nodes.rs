@@ -68,6 +68,7 @@ impl Transport {
         let own = self.settings.card.identity.node;
         self.settings.card.node_count = count;
         self.has_member_list = true;
+        self.has_earlier_list = false;
         for (node, place) in (0..).map(NodeId).zip(nodes) {
             self.ensure_link(node);
             if node == own {
@@ -102,6 +103,7 @@ impl Transport {
             return;
         }
         self.has_member_list = false; // the list belonged to the previous cluster or epoch
+        self.has_earlier_list = true;
         self.break_all_links();
     }
 
@@ -203,6 +205,11 @@ impl Transport {
         let node = theirs.identity.node;
         let place = self.links.get(node.0 as usize).map(|link| &link.place);
         match place.unwrap_or(&Place::Unlisted) {
+            // The list is that of an earlier epoch, and the caller may belong to the present one.
+            // It would remember a removal, so it gets a refusal that is not final.
+            Place::Removed if theirs.cluster_id != 0 && self.has_earlier_list => {
+                return Err(RejectReason::ShuttingDown);
+            }
             Place::Removed => return Err(RejectReason::Removed),
             Place::At(_) => {}
             Place::Unlisted => {

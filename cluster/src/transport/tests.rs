@@ -393,6 +393,21 @@ fn forked_epochs_never_link_and_both_sides_are_told() {
 }
 
 #[test]
+fn a_removal_of_an_earlier_epoch_is_not_announced_in_the_next() {
+    let mut net = Net::new();
+    let zero = net.open(0, 10, &["a", "b"]);
+    net.stamp(zero, 7, 0, 0);
+    net.set_nodes(zero, &[Some("a"), None]);
+    net.stamp(zero, 7, 1, 99);
+    let one = net.open(1, 11, &["a", "b"]);
+    net.stamp(one, 7, 1, 99);
+    net.until("a refusal", |ends| ends[1].refusal(0).is_some());
+    assert_eq!(net.ends[one].refusal(0), Some(RejectReason::ShuttingDown));
+    net.set_nodes(zero, &[Some("a"), Some("b")]);
+    net.until_linked(zero, one);
+}
+
+#[test]
 fn a_new_epoch_ends_the_links_of_the_old() {
     let mut net = Net::new();
     let (zero, one) = (net.open(0, 10, &["a", "b"]), net.open(1, 11, &["a", "b"]));

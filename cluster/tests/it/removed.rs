@@ -87,6 +87,7 @@ fn a_removed_node_can_be_recovered_and_another_one_joins_it() {
     });
     add_times(&nodes[1], 1);
     all_have(&nodes, 4);
+    eventually("the notes are gone", || (0..2).all(|id| !disks.path(id).join("removed").exists()));
     nodes.into_iter().for_each(Node::kill);
     all_have(&disks.open_all(&[0, 1]), 4);
 }
