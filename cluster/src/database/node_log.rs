@@ -156,7 +156,7 @@ impl NodeLog {
             if since.is_some_and(|since| index == since.next()) {
                 base_hash = Some(applier.state_hash());
             }
-            if !is_confirmed && !matches!(logged, Logged::Other) {
+            if !is_confirmed {
                 unconfirmed.get_or_insert(index);
             }
             let is_wanted = last.map_or(is_confirmed, |last| index <= last);
