@@ -43,7 +43,8 @@ class Metadata:
         return self.changes
 
 
-@quorate.shared
+# On a slow machine, `fill` with 100 000 hosts takes longer than the default limit.
+@quorate.shared(run_limit=60)
 class Inventory:
     def __init__(self) -> None:
         self.n = 0
