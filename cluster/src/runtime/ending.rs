@@ -61,7 +61,7 @@ impl Runtime {
         }
         if let Some(log_writer) = &mut self.log_writer {
             let ending = Self::ending(&result);
-            // Otherwise `backup inspect` would not show the commits of the last second.
+            // Otherwise `backup inspect` would show the commits of the last second as unconfirmed.
             if let Some(persist) =
                 self.replica.commit_to_store().filter(|_| ending == Ending::Closed)
             {
