@@ -1,4 +1,4 @@
-# From the root of the repository: docker build -f deploy/Dockerfile -t quorate:0.4.0-dev .
+# From the root of the repository: docker build -f deploy/Dockerfile -t quorate:0.4.0 .
 FROM rust:1-bookworm AS build
 WORKDIR /src
 COPY . .

@@ -3,7 +3,7 @@
 name: quorate
 
 x-container: &container
-  image: quorate:0.4.0-dev
+  image: quorate:0.4.0
   pull_policy: never
   read_only: true
   tmpfs: [/tmp]

@@ -82,7 +82,7 @@ spec:
                 matchLabels: {app.kubernetes.io/name: quorate}
       containers:
         - name: quorate
-          image: quorate:0.4.0-dev
+          image: quorate:0.4.0
           args: [serve, /etc/quorate/settings/node.toml]
           ports:
             - {name: cluster, containerPort: 7000}
