@@ -12,7 +12,7 @@ import random
 import shutil
 import sys
 from collections import Counter
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from contextlib import aclosing, closing
 from dataclasses import dataclass, field
 from itertools import count
@@ -105,14 +105,40 @@ class Server:
     #: The log index of its feed's snapshot, and the changes after that.
     start: int | None = None
     heard: list[tuple[int, str, int]] = field(default_factory=list)
+    #: The newest note of each order, from the snapshot or from a change.
+    notes: dict[str, int] = field(default_factory=dict)
     feed: asyncio.Task[None] | None = None
 
     def hear(self, index: int, order: Any) -> None:
         self.start = self.start or index
+        key, note = note_of(order)
+        self.notes[key] = note
         if index > self.start:
-            self.heard.append((index, *note_of(order)))
+            self.heard.append((index, key, note))
+
+    def has_heard(self, notes: dict[str, int]) -> bool:
+        return all(self.notes.get(order, 0) >= note for order, note in notes.items())
+
+    async def wait_for_feed(self, condition: Callable[[], object]) -> None:
+        assert self.feed is not None
+        async with asyncio.timeout(2 * LIMIT):
+            while not self.feed.done() and not condition():
+                await asyncio.sleep(0.05)
+        if self.feed.done():
+            self.feed.result()
 
     async def follow(self, cookie: str) -> None:
+        """Connects again, as a browser does, if the stream ends before its first change.
+
+        A busy node may be late to accept the subscription, and the sample then ends the stream.
+        Nothing in this test excuses a later end.
+        """
+        while not self.heard:
+            self.start = None
+            await self.read_stream(cookie)
+        raise AssertionError("the feed has ended")
+
+    async def read_stream(self, cookie: str) -> None:
         with closing(Connection(self.port, cookie)) as connection:
             assert await connection.send("GET", "/events") == 200
             async with aclosing(connection.chunks()) as chunks:  # type: ignore[type-var]
@@ -123,7 +149,6 @@ class Server:
                     }
                     if "id" in event:  # not a ping
                         self.hear(int(event["id"]), json.loads(event["data"]))
-        raise AssertionError("the feed has ended")
 
 
 class Site:
@@ -162,6 +187,7 @@ class Site:
         async def replace(node: int) -> None:
             old, new = self.serving[node], await self.start(node, version)
             new.feed = asyncio.create_task(new.follow(self.cookies[0]))
+            await new.wait_for_feed(lambda: new.heard)
             self.serving[node] = new
             while old.users:
                 await asyncio.sleep(0.05)
@@ -170,9 +196,10 @@ class Site:
         await asyncio.gather(*map(replace, range(3)))
 
     async def retire(self, server: Server) -> None:
+        # A feed falls behind while its server is busy, and catches up once the clients have left.
+        acknowledged = dict(self.acknowledged)
+        await server.wait_for_feed(lambda: server.has_heard(acknowledged))
         assert server.feed is not None
-        if server.feed.done():
-            server.feed.result()
         server.feed.cancel()
         server.process.terminate()
         await asyncio.to_thread(server.process.wait, LIMIT)
@@ -213,10 +240,19 @@ class Site:
             for _ in range(SESSIONS):
                 await connection.ask("POST", "/sessions", {"customer": "ada"})
                 self.cookies.append(connection.cookie)
+
+            async def place_order() -> None:
+                await connection.ask("POST", "/orders", {"id": str(uuid4()), "total": "1"})
+
             # So that each feed begins with an event, which tells its snapshot.
-            await connection.ask("POST", "/orders", {"id": str(uuid4()), "total": "1"})
-        for server in self.serving.values():
-            server.feed = asyncio.create_task(server.follow(self.cookies[0]))
+            await place_order()
+            for server in started:
+                server.feed = asyncio.create_task(server.follow(self.cookies[0]))
+            # A feed that began only under load would have most writes in its snapshot.
+            async with asyncio.timeout(LIMIT):
+                while not all(server.heard for server in started):
+                    await asyncio.sleep(0.05)
+                    await place_order()
 
     async def deploy_under_load(self, versions: list[Path]) -> None:
         async with asyncio.timeout(10 * LIMIT), asyncio.TaskGroup() as clients:
